@@ -9,6 +9,7 @@
 
 mod candidate;
 mod hardening;
+mod last_faults;
 mod nodes;
 mod passes;
 mod rounds;
@@ -29,7 +30,6 @@ use self::candidate::{Aim, Candidate};
 use super::journal::TrialKey;
 use super::landmarks::Landmarks;
 use super::outcome::RunOutcome;
-use super::pin::schedule;
 use super::swarm::validated;
 use super::trials::Trials;
 use crate::real::pool::{self, lock};
@@ -37,6 +37,8 @@ use crate::replay::Rate;
 
 /// The amount by which the time between the last heal and the end may vary without a change to the schedule.
 const QUIET_TOLERANCE: Duration = Duration::from_millis(100);
+/// The aims of the first simulated runs of most candidates.
+const AIMS: [Aim; 2] = [Aim::Pinned, Aim::Triggered];
 
 /// The smallest scenario that has shown an anomaly.
 pub(super) struct ShrunkRun {
@@ -49,13 +51,11 @@ pub(super) struct ShrunkRun {
     /// Whether every rejected candidate had all of its tries.
     pub(super) complete: bool,
     pub(super) elapsed: Duration,
-    /// The smallest failing run with each number of faults that the shrinker has passed through.
-    steps: BTreeMap<usize, (Scenario, RunOutcome)>,
 }
 
 impl ShrunkRun {
     pub(super) fn new(scenario: Scenario, outcome: RunOutcome) -> ShrunkRun {
-        ShrunkRun { scenario, outcome, runs: 0, complete: true, elapsed: Duration::ZERO, steps: BTreeMap::new() }
+        ShrunkRun { scenario, outcome, runs: 0, complete: true, elapsed: Duration::ZERO }
     }
 }
 
@@ -89,7 +89,7 @@ impl Shrinker<'_> {
         let mut robust = ShrunkRun::new(best.scenario.clone(), best.outcome.clone());
         let mut reduction = self.reduction(&mut robust)?;
         let rate = match original {
-            Some(original) => reduction.harden(original, &best.steps, hits),
+            Some(original) => reduction.harden(original, hits),
             None => reduction.rate(hits),
         };
         (best.scenario, best.outcome) = (robust.scenario, robust.outcome);
@@ -220,7 +220,7 @@ impl Reduction<'_> {
 
     /// Accepts one of `candidates`, preferring earlier ones, and returns its index.
     fn improve(&mut self, candidates: Vec<Candidate>) -> Option<usize> {
-        self.improve_with(candidates, &[Aim::Pinned, Aim::Triggered], self.shrinker.tries)
+        self.improve_with(candidates, &AIMS, self.shrinker.tries)
     }
 
     /// Like [`improve`](Self::improve), with `tries` runs per candidate. The first simulated runs use `aims`.
@@ -230,7 +230,6 @@ impl Reduction<'_> {
         let round = |round| each.iter().enumerate().filter_map(move |(index, own)| Some((index, own.get(round)?)));
         let (indexes, trials): (Vec<usize>, Vec<&Trial>) = (0..tries).flat_map(round).unzip();
         let (at, (outcome, landmarks)) = self.run(&trials).into_iter().min_by_key(|(at, _)| (indexes[*at], *at))?;
-        self.best.steps.insert(schedule(&trials[at].0).len(), (trials[at].0.clone(), outcome.clone()));
         (self.best.scenario, self.best.outcome, self.landmarks) = (trials[at].0.clone(), outcome, landmarks);
         Some(indexes[at])
     }

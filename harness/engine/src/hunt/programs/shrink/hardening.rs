@@ -29,31 +29,35 @@ const MAX_TEST_RUNS_PER_HIT: u32 = 100;
 const LOAD_TRIES: usize = 4;
 /// The factor for the original rate, in the variant with the most load. The chance of a race in each request grows with it.
 const LOAD_FACTOR: f64 = 10.0;
-/// The limit on the runs between the shrunk and the original one that are measured.
-const MAX_STEPS: usize = 2;
 
 /// A failing run.
 type Variant = (Scenario, RunOutcome, Landmarks);
 
 /// A way to make a shrunk run fail more often.
-enum Change<'a> {
+enum Change {
     /// The last fault waits for a call.
     Aim,
     /// The run gets this multiple of the original load.
     Load(f64),
-    /// The run gets the faults and the load of an earlier step of the shrinker back.
-    Unshrink(&'a Scenario, &'a RunOutcome),
+    /// The run gets this many of the original run's last faults back, and its load.
+    LastFaults(usize),
+    /// The run gets the faults and the load of its original round back.
+    Unshrink,
 }
 
+/// The changes that leave the smallest repro come first.
+const CHANGES: [Change; 6] = [
+    Change::Aim,
+    Change::Load(1.0),
+    Change::LastFaults(2),
+    Change::LastFaults(4),
+    Change::Unshrink,
+    Change::Load(LOAD_FACTOR),
+];
+
 impl Reduction<'_> {
-    /// Makes the best run robust, and returns its rate. `steps` has the runs that led to it, by their number of faults. A
-    /// measurement waits for `hits` failing runs.
-    pub(super) fn harden(
-        &mut self,
-        original: &ShrunkRun,
-        steps: &BTreeMap<usize, (Scenario, RunOutcome)>,
-        hits: u32,
-    ) -> Option<Rate> {
+    /// Makes the best run robust, and returns its rate. A measurement waits for `hits` failing runs.
+    pub(super) fn harden(&mut self, original: &ShrunkRun, hits: u32) -> Option<Rate> {
         let has_triggers = self.current().faults.iter().any(duress_scheduler::is_precise);
         // A script with times also runs on real processes, so it is preferred if it is reliable.
         if has_triggers {
@@ -70,15 +74,7 @@ impl Reduction<'_> {
             return None;
         }
         let (shrunk, mut best) = (self.variant(), (self.measure(hits, hits), self.variant()));
-        let mut changes = vec![Change::Aim, Change::Load(1.0)];
-        let counts = self.current().faults.len() + 1..;
-        for (count, (scenario, outcome)) in steps.range(counts).take(MAX_STEPS) {
-            if *count < schedule(&original.scenario).len() && scenario.rounds().count() <= 1 {
-                changes.push(Change::Unshrink(scenario, outcome));
-            }
-        }
-        changes.extend([Change::Unshrink(&original.scenario, &original.outcome), Change::Load(LOAD_FACTOR)]);
-        for change in changes {
+        for change in CHANGES {
             if is_reliable(best.0) {
                 break;
             }
@@ -86,7 +82,8 @@ impl Reduction<'_> {
             let still_fails = match change {
                 Change::Aim => self.aim_last_fault(),
                 Change::Load(factor) => self.add_load(&original.scenario.workload, factor),
-                Change::Unshrink(scenario, outcome) => self.unshrink(scenario, outcome),
+                Change::LastFaults(count) => self.restore_last_faults(original, count),
+                Change::Unshrink => self.unshrink(original),
             };
             if still_fails {
                 let rate = self.measure(hits, hits);
@@ -190,13 +187,35 @@ impl Reduction<'_> {
         Some(candidate)
     }
 
-    /// Returns to a larger run, up to its violation. A fault that one run can do without may still make the bug likelier.
-    /// Further rounds would do that too, but with so many triggers that no other build reaches the repro's situation.
-    fn unshrink(&mut self, scenario: &Scenario, outcome: &RunOutcome) -> bool {
+    /// Returns to the original run, or to its last round if that fails alone.
+    fn restore_original(&mut self, original: &ShrunkRun) {
+        let landmarks = (self.shrinker.landmarks)(&original.scenario, &original.outcome);
+        self.restore((original.scenario.clone(), original.outcome.clone(), landmarks));
+        self.keep_one_round();
+    }
+
+    /// Returns to the last faults of the original run. A fault that one run can do without may still make the bug likelier.
+    fn restore_last_faults(&mut self, original: &ShrunkRun, count: usize) -> bool {
+        if count <= self.current().faults.len() {
+            return false;
+        }
+        self.restore_original(original);
+        if self.round_count() == 1 {
+            self.cut_end();
+        }
+        let still_fails = self.improve(Vec::from_iter(self.with_last_faults(count))).is_some();
+        if still_fails {
+            self.cut_at_violation();
+        }
+        still_fails
+    }
+
+    /// Returns to the original run, up to its violation. Several rounds would have so many triggers that no other build
+    /// reaches the repro's situation.
+    fn unshrink(&mut self, original: &ShrunkRun) -> bool {
         let shrunk_faults = self.current().faults.len();
-        let landmarks = (self.shrinker.landmarks)(scenario, outcome);
-        self.restore((scenario.clone(), outcome.clone(), landmarks));
-        self.reduce_rounds();
+        self.restore_original(original);
+        self.remove_rounds();
         if self.best.scenario.rounds().count() > 1 || schedule(&self.best.scenario).len() <= shrunk_faults {
             return false;
         }

@@ -31,18 +31,20 @@ impl Reduction<'_> {
             self.restore_settings();
             return self.preempt_once();
         }
-        self.reduce_rounds();
+        self.keep_one_round();
+        if self.round_count() > 1 {
+            self.keep_last_faults();
+        }
+        self.remove_rounds();
         self.cut_end();
         if self.is_exact && self.operations() > MANY_OPERATIONS {
             self.lower_rate(BUSY_RATE);
         }
         // Many faults could take all of the time, so the other passes have a third to themselves.
-        let has_time = self.best.complete;
-        self.time = self.shrinker.time / 3 * 2;
-        self.keep_last_faults();
-        reduce::remove_faults(self);
-        let has_more_faults = !self.best.complete;
-        (self.time, self.best.complete) = (self.shrinker.time, has_time);
+        let has_more_faults = !self.run_until(self.shrinker.time / 3 * 2, |reduction| {
+            reduction.keep_last_faults();
+            reduce::remove_faults(reduction);
+        });
         self.cut_end();
         self.cut_start();
         self.restore_settings();
@@ -54,6 +56,16 @@ impl Reduction<'_> {
         }
         self.preempt_once();
         self.cut_at_violation();
+    }
+
+    /// Starts no run of `pass` after `time`. Returns whether the pass has finished.
+    pub(super) fn run_until(&mut self, time: Duration, pass: impl FnOnce(&mut Self)) -> bool {
+        let (limit, had_time) = (self.time, self.best.complete);
+        self.time = time.min(limit);
+        pass(self);
+        let has_finished = self.best.complete;
+        (self.time, self.best.complete) = (limit, had_time);
+        has_finished
     }
 
     /// Limits each `preempt` fault to one execution of its instruction.
@@ -119,7 +131,7 @@ impl Reduction<'_> {
     }
 
     /// The numbers of the best run's faults, in the order of their starts.
-    fn order(&self) -> Vec<u64> {
+    pub(super) fn order(&self) -> Vec<u64> {
         let mut faults = self.current().faults;
         faults.sort_by_key(|timed| self.landmarks.start(timed).unwrap_or(Duration::MAX));
         faults.iter().map(|timed| timed.number).collect()
@@ -135,7 +147,7 @@ impl Reduction<'_> {
     }
 
     /// The time before a candidate's first fault that can probably go.
-    fn idle_time(&self, candidate: &Candidate) -> Duration {
+    pub(super) fn idle_time(&self, candidate: &Candidate) -> Duration {
         // Steps keep their times.
         let first = candidate.first_fixed_time().filter(|_| candidate.scenario.steps.is_empty()).unwrap_or_default();
         Duration::from_millis(first.saturating_sub(self.margin()).as_millis() as u64 / 100 * 100)
@@ -168,19 +180,6 @@ impl Reduction<'_> {
             _ if host == other => Some(one.clone()),
             _ => Some(host.clone()),
         })
-    }
-
-    /// Tries only the last few faults, at the start of the run. They often suffice, and such runs are short.
-    fn keep_last_faults(&mut self) {
-        let (pinned, order) = (self.pinned(), self.order());
-        let candidate = |count: usize| {
-            let last = &order[order.len() - count..];
-            let kept = pinned.with_faults(|timed| last.contains(&timed.number));
-            let kept = self.with_first_leader(kept.detached(&self.landmarks, |_| false));
-            kept.shifted(self.idle_time(&kept))
-        };
-        let candidates = [1, 2, 4, 8].into_iter().filter(|count| count * 2 < order.len()).map(candidate).collect();
-        self.improve_with(candidates, &[Aim::Pinned, Aim::Triggered], self.shrinker.tries.min(2));
     }
 
     /// Returns each varied setting to its value in the scenario, unless the violation needs the change.

@@ -8,24 +8,44 @@ use duress_fault::{Rounds, TimedFault};
 use super::Reduction;
 use super::candidate::{Aim, Candidate};
 
+/// The round in which the best run fails after a pass.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    SameRound,
+    EarlierRound,
+}
+
 impl Reduction<'_> {
-    fn round_count(&self) -> usize {
+    pub(super) fn round_count(&self) -> usize {
         self.current().scenario.rounds().count()
     }
 
-    pub(super) fn reduce_rounds(&mut self) {
+    /// Tries the round of the violation alone, which takes only short runs if the violation has a time.
+    pub(super) fn keep_one_round(&mut self) {
         if self.best.scenario.rounds().count() == 1 || self.keep_last_round() {
             return;
         }
         // Final reads may have revealed a loss from an earlier round.
         let last = self.last_round();
         self.cut_end();
-        if self.round_count() == 1 || (self.last_round() < last && self.keep_last_round()) {
-            return;
+        if self.round_count() > 1 && self.last_round() < last {
+            self.keep_last_round();
         }
-        self.keep_last_rounds();
-        self.remove_earlier_rounds();
-        self.merge_rounds();
+    }
+
+    /// Removes the rounds that the violation does not need, and merges the others.
+    pub(super) fn remove_rounds(&mut self) {
+        // Each repetition starts with fewer rounds.
+        while self.round_count() > 1 {
+            self.keep_last_rounds();
+            match self.remove_earlier_rounds() {
+                Ending::SameRound => break,
+                Ending::EarlierRound => self.keep_one_round(),
+            }
+        }
+        if self.round_count() > 1 {
+            self.merge_rounds();
+        }
     }
 
     /// The round of the violation, or else the last one that has run.
@@ -60,10 +80,15 @@ impl Reduction<'_> {
         self.improve_with(candidates, &[Aim::Pinned], 1);
     }
 
-    fn remove_earlier_rounds(&mut self) {
+    /// Delta debugging of the rounds before the last. It stops at a candidate that fails before its last round.
+    fn remove_earlier_rounds(&mut self) -> Ending {
         // Accepting a candidate renumbers its rounds, so track them by their original indexes.
         let mut left: Vec<usize> = (0..self.round_count() - 1).collect();
+        let mut ending = Ending::SameRound;
         ddmin::minimize(left.clone(), |cuts| {
+            if ending == Ending::EarlierRound {
+                return None;
+            }
             let mut rests: Vec<Vec<usize>> = cuts.map(|cut| cut.rest()).filter(|rest| !rest.is_empty()).collect();
             let (current, mut candidates) = (self.movable(), Vec::new());
             for rest in &rests {
@@ -74,8 +99,12 @@ impl Reduction<'_> {
             // These runs are long, so each candidate gets one try.
             let index = self.improve_with(candidates, &[Aim::Pinned], 1)?;
             left = rests.swap_remove(index);
+            if self.round_count() != left.len() + 1 {
+                ending = Ending::EarlierRound;
+            }
             Some(index)
         });
+        ending
     }
 
     /// Tries one round that has a rest in place of each recovery. The other passes can shorten that.

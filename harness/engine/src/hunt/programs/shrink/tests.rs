@@ -4,12 +4,13 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use duress_checker_api::Class;
-use duress_core::history::Host;
+use duress_core::history::{Event, EventKind, Host, Phase, Time};
 use duress_fault::{Kind, Selector, TimedFault, Trigger};
 use duress_hunt::{FailedCheck, Purpose};
 use duress_scenario::Scenario;
 
 use super::{Shrinker, ShrunkRun};
+use crate::hunt::programs::clock::ScheduleClock;
 use crate::hunt::programs::landmarks::Landmarks;
 use crate::hunt::programs::outcome::RunOutcome;
 use crate::hunt::programs::pin::schedule;
@@ -64,6 +65,18 @@ fn find(scenario: &Scenario, kind: Kind) -> Option<TimedFault> {
     schedule(scenario).into_iter().find(|timed| timed.fault.kind() == kind)
 }
 
+/// The clock of a run of several rounds, which ends with the round of its violation.
+fn clock(scenario: &Scenario, violation: Option<Duration>) -> Option<ScheduleClock> {
+    let rounds = scenario.rounds();
+    let violation = violation.filter(|at| rounds.count() > 1 && *at < scenario.time)?;
+    let mut events = Vec::new();
+    for round in 0..=rounds.containing(violation) {
+        let time = Time(rounds.start(round).as_nanos() as u64);
+        events.push(Event { time, kind: EventKind::Phase { phase: Phase::Main } });
+    }
+    Some(ScheduleClock::new(&events, rounds))
+}
+
 /// The original scenario, the shrunk one and all runs in between.
 fn shrink(faults: &str, class: Class, fails: fn(&Scenario) -> Option<Duration>) -> (Scenario, Scenario, Vec<Scenario>) {
     reduce(&format!("faults: [{faults}]"), class, fails, |shrinker, run| shrinker.shrink(run))
@@ -82,7 +95,7 @@ fn reduce(
     let original = Scenario::parse(&yaml, "t", &[], plugins).unwrap();
     let runner = &FakeSimulator { class, fails, executed: Mutex::default() };
     let landmarks = &|scenario: &Scenario, _: &RunOutcome| Landmarks {
-        clock: None,
+        clock: clock(scenario, fails(scenario)),
         faults: Default::default(),
         violation: fails(scenario).filter(|at| *at < scenario.time),
         starts: schedule(scenario).iter().map(|timed| (timed.number, start(timed))).collect(),
@@ -159,6 +172,37 @@ fn a_fault_that_depends_on_an_election_gets_a_trigger() {
     });
     let [kill] = &schedule(&shrunk)[..] else { panic!("{}", shrunk.to_yaml()) };
     assert!(matches!(kill.when, Some(Trigger::Becomes { nth: 1, .. })) && kill.at.as_millis() == 10, "{kill:?}");
+}
+
+#[test]
+fn a_run_that_needs_luck_gets_many_seeds_with_its_last_fault() {
+    let (_, shrunk, _) = shrink(DENSE, Class::Bug, |scenario| {
+        let is_first_run = scenario.seed == Some(1) && schedule(scenario).len() >= 10;
+        let at = find(scenario, Kind::Crash)?.at + Duration::from_millis(500);
+        (is_first_run || scenario.seed == Some(15)).then_some(at)
+    });
+    assert_eq!((schedule(&shrunk).len(), shrunk.seed), (1, Some(15)));
+}
+
+#[test]
+fn a_run_that_needs_no_luck_gets_no_further_seeds() {
+    let (_, shrunk, runs) = shrink(DENSE, Class::Bug, |scenario| {
+        let pauses = schedule(scenario).iter().filter(|timed| timed.fault.kind() == Kind::Pause).count();
+        find(scenario, Kind::Crash).filter(|_| pauses >= 5).map(|timed| timed.end())
+    });
+    assert_eq!(schedule(&shrunk).len(), 6);
+    assert_eq!(runs.iter().filter_map(|run| run.seed).max(), Some(3));
+}
+
+#[test]
+fn a_run_with_fewer_rounds_may_fail_before_its_last_one() {
+    let fails = |scenario: &Scenario| match scenario.rounds().count() {
+        8 => Some(Duration::from_secs(36)),
+        3..8 => Some(Duration::from_secs(11)),
+        _ => None,
+    };
+    let (_, shrunk, _) = reduce("limits: {round: 5s}", Class::Bug, fails, |shrinker, run| shrinker.shrink(run));
+    assert_eq!(shrunk.rounds().count(), 3);
 }
 
 #[test]
