@@ -166,6 +166,17 @@ fn prepare_controller() -> io::Result<()> {
     let _ = File::open("/dev/null")?.into_raw_fd();
     // Under a lower hard limit, runs are still repeatable for this user.
     let _ = setrlimit(Resource::RLIMIT_NOFILE, MAX_OPEN_FILES, MAX_OPEN_FILES);
+    #[cfg(target_env = "gnu")]
+    use_one_arena();
     sandbox::wait_for_preparation();
     Ok(())
+}
+
+/// glibc reads a file in `/proc` when the heap of a second arena first shrinks. That takes virtual time, at a moment that
+/// depends on the size of the whole scenario, so a run would differ from a longer one before its end.
+#[cfg(target_env = "gnu")]
+#[expect(unsafe_code, reason = "mallopt has no safe wrapper")]
+fn use_one_arena() {
+    // SAFETY: the call only sets a parameter of the allocator.
+    unsafe { libc::mallopt(libc::M_ARENA_MAX, 1) };
 }
