@@ -78,6 +78,9 @@ impl Reduction<'_> {
             if is_reliable(best.0) {
                 break;
             }
+            if matches!(change, Change::LastFaults(_) | Change::Unshrink) && !is_rare(best.0) {
+                continue;
+            }
             self.restore(shrunk.clone());
             let still_fails = match change {
                 Change::Aim => self.aim_last_fault(),
@@ -242,6 +245,12 @@ impl Reduction<'_> {
 /// Whether at least half of the runs have shown the violation.
 fn is_reliable(rate: Rate) -> bool {
     rate.shown > 0 && rate.shown * 2 >= rate.runs
+}
+
+/// Whether less than a quarter of the runs have shown the violation. Above that, a few dozen runs can check a fix, and
+/// further faults would only hide the cause.
+fn is_rare(rate: Rate) -> bool {
+    rate.shown == 0 || rate.shown * 4 < rate.runs
 }
 
 /// The fault with other descriptions of the event that has fired its trigger, the widest first.

@@ -240,3 +240,19 @@ fn a_fragile_run_gets_back_only_the_faults_that_make_it_reliable() {
     });
     assert_eq!((schedule(&original).len(), schedule(&robust).len()), (8, 2));
 }
+
+#[test]
+fn a_run_that_fails_with_a_third_of_the_seeds_gets_no_faults_back() {
+    let keys = "faults: [{at: 5s, duration: 1s, pause: n1}, {at: 7s, duration: 1s, kill: n2}]";
+    let fails = |scenario: &Scenario| {
+        find(scenario, Kind::Crash)?;
+        (scenario.seed? % 3 == 1 || find(scenario, Kind::Pause).is_some()).then_some(Duration::MAX)
+    };
+    let (_, robust, _) = reduce(keys, Class::Bug, fails, |shrinker, run| {
+        let original = ShrunkRun::new(run.scenario.clone(), run.outcome.clone());
+        shrinker.shrink(run);
+        let rate = shrinker.harden(run, Some(&original), 8).unwrap();
+        assert!(rate.shown == 8 && rate.runs > 16, "{rate}");
+    });
+    assert_eq!(schedule(&robust).len(), 1);
+}
