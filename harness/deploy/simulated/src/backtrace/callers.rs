@@ -8,25 +8,19 @@ use duress_supervisor::{Context, Host, Pid, Tid};
 
 use super::binary::has_name;
 use super::generated;
+use super::names::{has_runtime_prefix, source_name};
 use super::runtimes::go::{self, Goroutine};
 use super::runtimes::java::Jvms;
 use super::runtimes::python;
 use super::unwind::Unwinder;
 use crate::place::Place;
 
-/// The starts of the names of the libraries and functions through which C, C++, Rust and Go programs reach a file.
+/// The starts of the names of the libraries through which C, C++ and Rust programs reach a file.
 const RUNTIME_LIBRARIES: [&str; 4] = ["libc.so", "libc-", "libpthread", "libstdc++"];
-#[rustfmt::skip]
-const RUNTIME_PREFIXES: [&str; 15] = [
-    "_", "std::", "core::", "alloc::", "<std::", "<&std::", "<core::", "<alloc::", "syscall.", "runtime.", "runtime/",
-    "internal/", "os.", "io.", "bufio.",
-];
 const GO_SCHEDULER: [&str; 2] = ["runtime.schedule", "runtime.mcall"];
 /// The executables whose frames say nothing about the program that they run.
 const INTERPRETERS: [&str; 11] =
     ["bash", "beam.smp", "busybox", "dash", "java", "node", "nodejs", "perl", "php", "python", "ruby"];
-/// GCC appends these to the name of a function that it has split or specialized.
-const COMPILER_SUFFIXES: [&str; 5] = [".part.", ".constprop.", ".isra.", ".cold", ".lto_priv."];
 
 /// What has been read from the programs of each host. Two containers can have different programs at the same path.
 #[derive(Default)]
@@ -107,15 +101,4 @@ fn is_unnamed(frame: &StackFrame) -> bool {
 
 fn is_runtime(frame: &StackFrame) -> bool {
     RUNTIME_LIBRARIES.iter().any(|library| frame.binary.starts_with(library)) || has_runtime_prefix(&frame.function)
-}
-
-pub(super) fn has_runtime_prefix(function: &str) -> bool {
-    // Go names a package outside of any module after its directory, as in `_/home/store`.
-    !function.starts_with("_/") && RUNTIME_PREFIXES.iter().any(|prefix| function.starts_with(prefix))
-}
-
-/// The name that a function has at every optimization level.
-pub(super) fn source_name(symbol: &str) -> &str {
-    let end = COMPILER_SUFFIXES.iter().filter_map(|suffix| symbol.find(suffix)).min();
-    &symbol[..end.unwrap_or(symbol.len())]
 }

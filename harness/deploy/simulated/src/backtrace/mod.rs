@@ -3,6 +3,7 @@
 mod binary;
 mod callers;
 pub(crate) mod generated;
+mod names;
 mod runtimes;
 pub(crate) mod sites;
 mod unwind;

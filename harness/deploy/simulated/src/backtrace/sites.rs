@@ -13,14 +13,11 @@ use duress_program_sim_api::SharedInstruction;
 use duress_supervisor::{Context, Tid};
 
 use super::binary::{Binary, has_name};
-use super::callers::{Callers, has_runtime_prefix, runs_interpreter, source_name};
+use super::callers::{Callers, runs_interpreter};
+use super::names::{is_standard_library, source_name};
 use crate::coverage::is_own_library;
 use crate::sandbox::BASE;
 
-/// The first elements of the paths of Go's standard library, and the prefixes of its compiler's own functions.
-const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context crypto database debug embed encoding errors \
-    expvar flag fmt go hash html image index internal io iter log maps math mime net os path plugin reflect regexp runtime \
-    slices sort strconv strings sync syscall testing text time type unicode unique vendor weak";
 /// The limits on a sample of one file: the code that is decoded, and the sites. A breakpoint takes a few microseconds to set.
 const MAX_DECODED_BYTES: u64 = 4 << 20;
 const MAX_SITES: usize = 10_000;
@@ -178,41 +175,4 @@ impl Callers {
 
 fn fits_scenario(name: &str) -> bool {
     (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains(char::is_control)
-}
-
-pub(super) fn is_standard_library(function: &str, is_go: bool) -> bool {
-    if !is_go {
-        return has_runtime_prefix(function);
-    }
-    // The receiver and the type arguments may have paths of their own.
-    let name = function.split(['(', '[']).next().unwrap_or(function);
-    // A module's path starts with a host, such as `go.etcd.io`. The assembly routines of the runtime have no package.
-    match name.split_once([':', '/']).or_else(|| name.split_once('.')) {
-        Some((first, _)) => first.starts_with("type..") || GO_PACKAGES.split_whitespace().any(|listed| listed == first),
-        None => true,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_standard_library;
-
-    #[test]
-    fn functions_of_go_belong_to_the_first_element_of_their_path() {
-        for (function, is_standard) in [
-            ("go/parser.init", true),
-            ("sync.(*Mutex).Lock", true),
-            ("slices.Sort[example.org/store.Key]", true),
-            ("type:.eq.example.org/store.Key", true),
-            ("type..eq.example.org/store.Key", true),
-            ("memeqbody", true),
-            ("main.main", false),
-            ("_/home/store.Open", false),
-            ("store/cache.(*Cache).Get", false),
-            ("go.etcd.io/etcd/raft.(*node).run", false),
-            ("net.example/store.Open", false),
-        ] {
-            assert_eq!(is_standard_library(function, true), is_standard, "{function}");
-        }
-    }
 }

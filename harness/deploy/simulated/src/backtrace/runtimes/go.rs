@@ -8,7 +8,7 @@ use duress_supervisor::{Context, Pid};
 use gimli::X86_64;
 
 use super::Memory;
-use crate::backtrace::sites::is_standard_library;
+use crate::backtrace::names::is_standard_library;
 use crate::backtrace::unwind::{Registers, Unwinder};
 use crate::coverage::is_own_library;
 
