@@ -22,7 +22,7 @@ const GO_SCHEDULER: [&str; 2] = ["runtime.schedule", "runtime.mcall"];
 const INTERPRETERS: [&str; 11] =
     ["bash", "beam.smp", "busybox", "dash", "java", "node", "nodejs", "perl", "php", "python", "ruby"];
 
-/// What has been read from the programs of each host. Two containers can have different programs at the same path.
+/// The unwinding tables and JVM layouts of each host. Two containers can have different programs at the same path.
 #[derive(Default)]
 pub(crate) struct Callers {
     unwinders: BTreeMap<Host, Unwinder>,

@@ -228,7 +228,7 @@ impl ProgramExecutor<'_> {
             true => format!("Not shrunk: {before}"),
             false => format!("Shrunk from {before} to {}", describe_size(&shrunk.scenario, &shrunk.outcome)),
         };
-        let (runs, tries) = (text::count(shrunk.runs as usize, "run"), self.request.tries);
+        let runs = text::count(shrunk.runs as usize, "run");
         let end = if shrunk.complete { "" } else { " Shrinking stopped early; --resume continues it." };
         let Reruns { total, reproduced, exact, rate: nearby } = *reruns;
         let rate = match shrunk.outcome.trace_hash() {
@@ -248,7 +248,7 @@ impl ProgramExecutor<'_> {
         let written = matches!(origin, Origin::Written(_)).then(|| "The run is the scenario as written.".into());
         let doubt = "An isolated run has confirmed this kind of violation, but not this run; `replay` does.";
         let doubt = shrunk.outcome.is_unconfirmed.then(|| doubt.into());
-        let lines = [format!("{result} ({runs}, up to {tries} per candidate).{end}"), rate];
+        let lines = [format!("{result} ({runs}).{end}"), rate];
         let settings = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
         let settings = (!settings.is_empty()).then(|| format!("With {}.", settings.join(", ")));
         let [own, all] = [&shrunk.scenario, &self.swarm.written].map(|scenario| scenario.workload.label());

@@ -24,8 +24,9 @@ const BYTES_DATA: u64 = 32;
 
 /// The offsets that depend on the version, from the headers in `Include/internal`.
 struct Layout {
-    /// Of the first interpreter in `_PyRuntime`, and of the first thread in an interpreter.
+    /// In `_PyRuntime`.
     first_interpreter: u64,
+    /// In `PyInterpreterState`.
     first_thread: u64,
     /// In `PyThreadState`. Up to 3.12, the innermost frame is behind a second pointer.
     thread_id: u64,

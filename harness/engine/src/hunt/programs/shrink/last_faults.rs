@@ -19,7 +19,7 @@ impl Reduction<'_> {
         if self.improve_with(self.last_faults(), &AIMS, self.shrinker.tries.min(2)).is_some() {
             return;
         }
-        if !self.is_exact || self.last_faults().is_empty() || !self.is_fragile() {
+        if !self.is_exact || self.shrinker.tries == 1 || self.last_faults().is_empty() || !self.is_fragile() {
             return;
         }
         // Any change undoes the coincidence that the violation needs. A short run is the cheapest way to meet it again.

@@ -205,11 +205,8 @@ fn a_run_with_fewer_rounds_may_fail_before_its_last_one() {
     assert_eq!(shrunk.rounds().count(), 3);
 }
 
-#[test]
-fn a_fragile_run_gets_back_the_faults_of_only_one_round() {
-    let keys = "limits: {round: 10s}, faults: [{at: 1s, duration: 1s, pause: n1, times: 4, every: 10s}, \
-                {at: 3s, duration: 1s, kill: n2, times: 4, every: 10s}]";
-    // Without the pause, only the first seed fails.
+/// The original and the hardened scenario of a bug that needs a kill. Without a pause, only the first seed fails.
+fn harden_fragile_kill(keys: &str) -> (Scenario, Scenario) {
     let fails = |scenario: &Scenario| {
         find(scenario, Kind::Crash)?;
         (scenario.seed == Some(1) || find(scenario, Kind::Pause).is_some()).then_some(Duration::MAX)
@@ -220,6 +217,24 @@ fn a_fragile_run_gets_back_the_faults_of_only_one_round() {
         assert_eq!(schedule(&run.scenario).len(), 1);
         assert_eq!(shrinker.harden(run, Some(&original), 4).map(|rate| (rate.shown, rate.runs)), Some((4, 4)));
     });
+    (original, robust)
+}
+
+#[test]
+fn a_single_try_allows_no_other_seeds() {
+    let fails =
+        |scenario: &Scenario| (scenario.seed == Some(1) && schedule(scenario).len() >= 10).then_some(Duration::MAX);
+    let (_, _, runs) = reduce(&format!("faults: [{DENSE}]"), Class::Bug, fails, |shrinker, run| {
+        Shrinker { tries: 1, ..*shrinker }.shrink(run);
+    });
+    assert_eq!(runs.iter().filter_map(|run| run.seed).max(), Some(1));
+}
+
+#[test]
+fn a_fragile_run_gets_back_the_faults_of_only_one_round() {
+    let keys = "limits: {round: 10s}, faults: [{at: 1s, duration: 1s, pause: n1, times: 4, every: 10s}, \
+                {at: 3s, duration: 1s, kill: n2, times: 4, every: 10s}]";
+    let (original, robust) = harden_fragile_kill(keys);
     assert_eq!((schedule(&original).len(), schedule(&robust).len(), robust.rounds().count()), (8, 2, 1));
 }
 
@@ -227,17 +242,7 @@ fn a_fragile_run_gets_back_the_faults_of_only_one_round() {
 fn a_fragile_run_gets_back_only_the_faults_that_make_it_reliable() {
     let keys = "faults: [{at: 1s, duration: 100ms, partition: halves, times: 6, every: 500ms}, \
                 {at: 5s, duration: 1s, pause: n1}, {at: 7s, duration: 1s, kill: n2}]";
-    // Without the pause, only the first seed fails.
-    let fails = |scenario: &Scenario| {
-        find(scenario, Kind::Crash)?;
-        (scenario.seed == Some(1) || find(scenario, Kind::Pause).is_some()).then_some(Duration::MAX)
-    };
-    let (original, robust, _) = reduce(keys, Class::Bug, fails, |shrinker, run| {
-        let original = ShrunkRun::new(run.scenario.clone(), run.outcome.clone());
-        shrinker.shrink(run);
-        assert_eq!(schedule(&run.scenario).len(), 1);
-        assert_eq!(shrinker.harden(run, Some(&original), 4).map(|rate| (rate.shown, rate.runs)), Some((4, 4)));
-    });
+    let (original, robust) = harden_fragile_kill(keys);
     assert_eq!((schedule(&original).len(), schedule(&robust).len()), (8, 2));
 }
 
