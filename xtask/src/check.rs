@@ -71,11 +71,7 @@ fn run_step(root: &Path, step: Step) -> Result<(), String> {
         ]),
         Step::Scripts => scripts::lint(root),
         Step::Clippy => execute(&mut command("clippy --workspace --all-targets --all-features --quiet -- -D warnings")),
-        // The frozen sources cannot be edited to fix a warning.
-        Step::Doc => execute(
-            command("doc --workspace --exclude duress-frozen-* --lib --no-deps --quiet")
-                .env("RUSTDOCFLAGS", "-D warnings"),
-        ),
+        Step::Doc => execute(command("doc --workspace --lib --no-deps --quiet").env("RUSTDOCFLAGS", "-D warnings")),
         Step::Features => collect_errors([
             execute(&mut command("clippy -p duress -p own-system --no-default-features --quiet -- -D warnings")),
             execute(&mut command("clippy -p duress-clients --quiet -- -D warnings")),

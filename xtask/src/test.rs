@@ -12,9 +12,6 @@ pub(crate) use self::selection::Selection;
 use crate::command::{capture, cargo, collect_errors, execute, target_directory};
 use crate::probe::{MISSING_VARIABLE, OTHERS, PACKAGED, is_met};
 
-/// `duress-compat-tests` has the tests of the excluded plugins in its one binary.
-const PACKAGES: [&str; 5] = ["--workspace", "--exclude", "duress-frozen-*", "--exclude", "duress-template-*"];
-
 /// The name of a doctest has this text, and that of no other test.
 const DOCTEST_FILTER: &str = "(line";
 
@@ -41,7 +38,7 @@ fn packages(rows: &Rows) -> String {
 /// A Cargo command for the tests of the workspace. All such commands share one build.
 pub(crate) fn cargo_tests(root: &Path, arguments: &[&str]) -> Command {
     let mut command = cargo(root, arguments);
-    command.args(PACKAGES);
+    command.arg("--workspace");
     let names: Vec<&str> = [PACKAGED, OTHERS].into_iter().flat_map(missing).map(|(name, _)| name).collect();
     // In CI, a missing requirement changes nothing in the build, which can therefore run beside the installation.
     if !names.is_empty() && std::env::var_os("CI").is_none() {

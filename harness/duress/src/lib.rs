@@ -57,8 +57,6 @@ mod cli;
 mod plugins;
 #[cfg(feature = "run")]
 mod real;
-#[cfg(feature = "cli")]
-mod released;
 #[cfg(any(feature = "formats", feature = "run"))]
 mod report;
 mod simulation;
@@ -83,8 +81,6 @@ pub use {serde, serde_json};
 
 #[cfg(feature = "cli")]
 pub use cli::main;
-#[cfg(feature = "cli")]
-pub use released::{Kits, Plugs, backend, checkers, history, kit, machine, plug, prelude, workloads};
 #[cfg(any(feature = "formats", feature = "run"))]
 pub use report::CheckReport;
 #[cfg(feature = "formats")]

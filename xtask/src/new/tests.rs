@@ -7,7 +7,7 @@ use clap::ValueEnum as _;
 use super::*;
 
 /// A program that registers the templates, which proves that their registrations compile.
-const COMPILED: &str = include_str!("../../../harness/compat/tests/src/template_plugins.rs");
+const COMPILED: &str = include_str!("../../samples/examples/template-plugins.rs");
 
 struct Checkout(tempfile::TempDir);
 

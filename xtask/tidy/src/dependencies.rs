@@ -99,11 +99,3 @@ fn the_library_without_features_is_portable() {
     assert!(used.contains("duress-machine-sim") && used.contains("duress-linearizability"), "{used:?}");
     assert_none(NOT_PURE.concat().into_iter().filter(|name| used.contains(*name)).map(String::from));
 }
-
-#[test]
-fn only_the_facade_uses_released_package_names() {
-    let inner = PACKAGES.iter().filter(|package| !package.is_in(&["harness/compat", "harness/duress", "harness/cli"]));
-    let used = closure(inner.map(|package| &*package.name), &[]);
-    let compat = PACKAGES.iter().filter(|package| package.is_in(&["harness/compat"]));
-    assert_none(compat.map(|package| package.name.clone()).filter(|name| used.contains(name)));
-}

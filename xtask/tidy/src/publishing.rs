@@ -6,8 +6,7 @@ use crate::workspace::{PACKAGES, assert_none, root};
 
 #[test]
 fn a_published_library_is_documented_or_marked_as_internal() {
-    let libraries = PACKAGES.iter().filter(|package| !package.is_in(&["harness/compat"]));
-    assert_none(libraries.filter_map(|package| {
+    assert_none(PACKAGES.iter().filter_map(|package| {
         let read = |file| read_to_string(root().join(&package.folder).join(file)).ok();
         let (manifest, library) = (read("Cargo.toml")?, read("src/lib.rs")?);
         let is_internal = manifest.contains("(internal to Duress)") || manifest.contains("publish.workspace");

@@ -30,7 +30,7 @@ impl Package {
     }
 }
 
-/// All members except the examples and the frozen sources of earlier releases, which stand for users' packages.
+/// All members except the examples, which stand for users' packages.
 pub(crate) static PACKAGES: LazyLock<Vec<Package>> = LazyLock::new(|| {
     let metadata: Value = serde_json::from_str(&cargo(&["metadata", "--format-version=1", "--no-deps"])).unwrap();
     let packages = metadata["packages"].as_array().unwrap().iter().map(|package| Package {
@@ -38,7 +38,7 @@ pub(crate) static PACKAGES: LazyLock<Vec<Package>> = LazyLock::new(|| {
         folder: relative(Path::new(package["manifest_path"].as_str().unwrap()).parent().unwrap()),
         targets: package["targets"].as_array().unwrap().clone(),
     });
-    packages.filter(|package| !package.is_in(&["examples", "harness/compat/frozen"])).collect()
+    packages.filter(|package| !package.is_in(&["examples"])).collect()
 });
 
 pub(crate) fn root() -> PathBuf {

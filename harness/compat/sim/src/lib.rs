@@ -1,3 +1,0 @@
-//! The released name of `duress-machine-sim`.
-
-pub use duress_machine_sim::*;
