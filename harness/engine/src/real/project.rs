@@ -69,7 +69,11 @@ pub(super) fn scenario(
         document["target"]["on_demand"] = json!(on_demand);
         document["workload"]["service"] = json!(service);
     }
-    let mut uses_machine = tests.service.is_none() && !tests.command.is_empty();
+    let here = std::env::current_dir().map_err(|e| Failure::infrastructure("cannot find the current directory", e))?;
+    let tests_use_machine = tests.service.is_none() && !tests.command.is_empty();
+    if tests_use_machine {
+        document["workload"]["here"] = json!(here.to_string_lossy());
+    }
     if let Some(audit) = &tests.audit {
         let mut as_service = document.clone();
         as_service["target"]["on_demand"] = json!([&on_demand[..], &[audit]].concat());
@@ -80,18 +84,12 @@ pub(super) fn scenario(
             document = as_service;
         } else {
             document["workload"]["audit_command"] = json!(audit_words(audit)?);
-            uses_machine = true;
+            document["workload"]["here"] = json!(here.to_string_lossy());
         }
-    }
-    if uses_machine {
-        let here =
-            std::env::current_dir().map_err(|e| Failure::infrastructure("cannot find the current directory", e))?;
-        document["workload"]["here"] = json!(here.to_string_lossy());
     }
     let scenario = parse(&document, options)?;
     let has_own_kinds = options.faults.as_ref().is_some_and(|kinds| kinds.trim() != "default");
-    let has_host_traffic = tests.service.is_none() && !tests.command.is_empty();
-    let Some(faults) = faults(engine, &scenario, has_own_kinds, has_host_traffic)? else { return Ok(scenario) };
+    let Some(faults) = faults(engine, &scenario, has_own_kinds, tests_use_machine)? else { return Ok(scenario) };
     document["faults"] = faults;
     parse(&document, &Options { faults: None, ..options.clone() })
 }

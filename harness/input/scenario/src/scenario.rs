@@ -17,7 +17,7 @@ use crate::hosts::{read_placement, write_placement};
 use crate::origin::Origin;
 use crate::spelling::RUN_DURATION;
 use crate::steps::{self, Step, StepAction, StepContext};
-use crate::workload::{CLIENT_EXAMPLE, MISSING_CLIENT, lacks_client};
+use crate::workload::{CLIENT_EXAMPLE, MISSING_CLIENT, lacks_client, tested_services};
 use crate::yaml::{self, map_of, optional, time};
 use crate::{CheckerConfig, Faults, Heal, KnownFinding, Limits, LogPatterns, Options, Override, Target, Workload};
 
@@ -317,8 +317,9 @@ impl Scenario {
         // Check this first, so that a misspelt key is not reported as missing.
         fields.finish("the scenario")?;
         let name = given_name.map_or(Ok(name.to_string()), |field| read_name(&field))?;
+        let tested = workload.as_ref().map(tested_services).unwrap_or_default();
         let target = match target {
-            Some(field) => match Target::read(&field, plugins, base, origin)? {
+            Some(field) => match Target::read(&field, &tested, plugins, base, origin)? {
                 target if workload.is_none() && lacks_client(&target) => {
                     return Err(field.problem(MISSING_CLIENT).suggest(CLIENT_EXAMPLE));
                 }

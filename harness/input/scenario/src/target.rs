@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_core::plugin::admin::ServiceNodes;
-use duress_core::plugin::{Administration, Bug, Opts, PluginCatalog, Shrink, TargetFacts, Value};
+use duress_core::plugin::{Administration, Bug, OptionError, Opts, PluginCatalog, Shrink, TargetFacts, Value};
 use duress_fault::{AdminFault, Effect, Fault, Kind, Plan};
 
 use crate::error::Problem;
@@ -236,23 +236,24 @@ impl Target {
         if less.is_empty() { None } else { self.with(&less) }
     }
 
-    /// Reads the `target` key. Relative paths are resolved against `base`.
+    /// Reads the `target` key. Relative paths are resolved against `base`. Test commands run in the services `tested`.
     pub(crate) fn read(
         field: &Field<'_>,
+        tested: &[&str],
         plugins: &PluginCatalog<'_>,
         base: &Path,
         origin: Origin,
     ) -> Result<Target, Problem> {
         let known: Vec<_> = plugins.targets.iter().map(|plugin| (plugin.name(), *plugin)).collect();
         plugin_options::named(field, &known, "the name of a target or a map", |plugin, fields| {
-            Target::from_fields(plugin, fields, plugins, base, origin)
+            Target::from_fields(plugin, fields, tested, plugins, base, origin)
         })
     }
 
     /// The target used when none is given.
     pub(crate) fn default_for(plugins: &PluginCatalog<'_>, base: &Path) -> Result<Target, Problem> {
         match plugins.targets.first() {
-            Some(plugin) => Target::from_fields(*plugin, Fields::none("target"), plugins, base, Origin::User),
+            Some(plugin) => Target::from_fields(*plugin, Fields::none("target"), &[], plugins, base, Origin::User),
             None => Err(Fields::none("target").problem("", "no target plugin is registered")),
         }
     }
@@ -260,6 +261,7 @@ impl Target {
     fn from_fields(
         plugin: &'static dyn duress_core::plugin::Target,
         mut fields: Fields<'_>,
+        tested: &[&str],
         plugins: &PluginCatalog<'_>,
         base: &Path,
         origin: Origin,
@@ -267,10 +269,10 @@ impl Target {
         let bugs = plugin.bugs().iter().map(|bug| bug.name).collect();
         let reader =
             OptionReader { plugin: plugin.name(), options: plugin.options(), facts: None, bugs, plugins, origin };
-        let mut options = reader.read(&mut fields)?;
+        let options = reader.read(&mut fields)?;
         fields.finish(&format!("target ({})", plugin.name()))?;
         let resolved = match origin {
-            Origin::User => plugin.resolve(&mut options, base).and_then(|()| Target::new(plugin, options)),
+            Origin::User => Target::resolve(plugin, options, tested, base),
             // The options were resolved before they were stored.
             Origin::Stored => {
                 let facts = plugin.facts(&options).or_else(|problem| plugin.stored_facts(&options).ok_or(problem));
@@ -278,6 +280,27 @@ impl Target {
             }
         };
         resolved.map_err(|problem| plugin_options::located(problem, &fields, plugin.options()))
+    }
+
+    /// A `tested` service that would not start, such as one in an inactive profile, is added to those that run on demand.
+    fn resolve(
+        plugin: &'static dyn duress_core::plugin::Target,
+        mut options: Opts,
+        tested: &[&str],
+        base: &Path,
+    ) -> Result<Target, OptionError> {
+        let mut resolved = options.clone();
+        plugin.resolve(&mut resolved, base)?;
+        let target = Target::new(plugin, resolved)?;
+        let absent: Vec<_> = tested.iter().filter(|name| target.nodes_named(name).is_empty()).collect();
+        if absent.is_empty() || !options.has("on_demand") {
+            return Ok(target);
+        }
+        let on_demand = options.words("on_demand").iter().cloned().chain(absent.into_iter().map(|name| (*name).into()));
+        options.set("on_demand", Value::Words(on_demand.collect()))?;
+        plugin.resolve(&mut options, base)?;
+        // The workload reports a name that no service has, because it knows the line.
+        Ok(Target::new(plugin, options).unwrap_or(target))
     }
 
     pub(crate) fn write(&self) -> serde_yaml::Value {

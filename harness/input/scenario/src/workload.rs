@@ -396,6 +396,23 @@ fn is_for_project(name: &str, options: &Opts) -> bool {
     name == "tests" && options.has("audit_service")
 }
 
+/// The nodes and services in which the `workload` key wants to run commands. The target is read first, and needs them.
+pub(crate) fn tested_services<'a>(workload: &Field<'a>) -> Vec<&'a str> {
+    let parts = match &workload.node.value {
+        document::Value::List(parts) => parts.as_slice(),
+        _ => std::slice::from_ref(workload.node),
+    };
+    let mut names = Vec::new();
+    for part in parts {
+        names.extend(["service", "audit_service"].into_iter().filter_map(|key| part.text_at(key)));
+        let commands = part.get("run").map_or(&[][..], |run| run.entries());
+        names.extend(commands.iter().filter_map(|command| command.value.text_at("on")));
+    }
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
 /// Checks the nodes on which test commands run. The workload itself does not know the names of services.
 fn check_command_hosts(workload: &str, options: &Opts, target: &Target) -> Result<(), OptionError> {
     if is_for_project(workload, options) {

@@ -75,6 +75,38 @@ fn a_command_runs_in_the_current_directory_against_the_published_ports() {
 
 #[requires("userns", "redis-server")]
 #[test]
+fn tests_on_this_machine_work_together_with_each_kind_of_audit() {
+    let workspace = project(&[("check", "r get absent | grep 1", in_profile())]);
+    let tests = "--set limits.recovery=2s -- redis-cli -e -p 16391 set key 1";
+    run(&workspace, &format!("--audit 'redis-cli -e -p 16391 ping' {tests}"), 0);
+    let results = stored_results(&workspace.latest("compose"));
+    assert!(report(&results, "commands")["tables"][0].to_string().contains("audit"), "{results:#}");
+    let output = workspace.text(&format!("run . --backend sim --audit check {tests}"), 255);
+    assert!(output.contains("`audit`"), "{output}");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_scenario_runs_test_commands_in_a_service_of_a_profile() {
+    let workspace = project(&[("tools", "exit 1", in_profile()), ("unused", "exit 1", in_profile())]);
+    let ping = "[redis-cli, -e, -h, main-db, ping]";
+    let run = |workload: &str, code| {
+        let scenario =
+            format!("{{target: {{kind: compose, file: .}}, workload: {workload}, duration: 1s, faults: none}}");
+        workspace.write("s.yaml", &scenario);
+        workspace.text("run s.yaml --backend sim --seed 1 --no-report", code)
+    };
+    run(&format!("{{kind: commands, run: {{ping: {{on: tools, command: {ping}}}}}}}"), 0);
+    workspace.assert_verdict("s", "commands", "valid");
+    run(&format!("{{kind: tests, service: tools, command: {ping}}}"), 0);
+    workspace.assert_verdict("s", "commands", "valid");
+    assert!(!workspace.latest("s").join("nodes/unused1").exists());
+    let misspelt = run(&format!("{{kind: commands, run: {{ping: {{on: tool, command: {ping}}}}}}}"), 255);
+    assert!(misspelt.contains("there is no node or group"), "{misspelt}");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
 fn tests_that_fail_without_faults_stop_the_hunt_with_their_output() {
     let workspace = project(&[("tests", "echo first line; echo last line; exit 1", after_db())]);
     let output = workspace.text("hunt . --backend sim --test tests --set limits.recovery=1s", 255);

@@ -117,9 +117,15 @@ fn named_volume(item: &Field<'_>, root: &Field<'_>, report: &mut ComposeDiagnost
     } else if !options.map()?.is_empty() {
         return options.unsupported("a volume is a directory on the node's disk, or a copy of a host directory");
     }
-    let name = definition.at("name").optional_text()?.unwrap_or(key);
+    // Older files have the name below `external`.
+    let external = definition.at("external");
+    let named = if external.node.get("name").is_some() { &external } else { &definition };
+    let name = named.at("name").optional_text()?.unwrap_or(key);
     if !is_name(&name) {
         return Err(definition.error("a volume name may contain only letters, digits, `.`, `_` and `-`"));
+    }
+    if is_external(&definition)? {
+        report.differs(&name, "external volumes that start empty, without the engine's data");
     }
     Ok(Source::Volume { name: Some(name), subpath, copy })
 }
@@ -129,13 +135,12 @@ fn definition<'a>(section: &str, name: &str, reference: &Field<'_>, root: &Field
     if root.node.get(section).and_then(|all| all.get(name)).is_none() {
         return Err(reference.error(format!("`{name}` is not defined in the top-level `{section}`")));
     }
-    let (definition, reason) =
-        (root.at(section).at(name), "a test starts from scratch and cannot use the engine's data");
+    Ok(root.at(section).at(name))
+}
+
+fn is_external(definition: &Field<'_>) -> Result<bool> {
     let external = definition.at("external");
-    if !external.is_null() && (!external.is_text() || external.flag_or(false)?) {
-        return external.unsupported(reason);
-    }
-    Ok(definition)
+    Ok(!external.is_null() && (!external.is_text() || external.flag_or(false)?))
 }
 
 /// Reads `PATH[:OPTIONS]`.
@@ -162,6 +167,9 @@ fn config(section: &str, item: &Field<'_>, root: &Field<'_>, report: &mut Compos
     item.allow(&["source", "target", "uid", "gid", "mode"])?;
     let name = item.at("source").text()?;
     let definition = definition(section, &name, item, root)?;
+    if is_external(&definition)? {
+        return definition.at("external").unsupported("only the engine has its content; use `file` or `environment`");
+    }
     for (key, field) in definition.attributes()? {
         match key {
             "file" | "content" | "external" => {}

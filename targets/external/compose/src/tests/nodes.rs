@@ -12,6 +12,7 @@ use nix::sys::signal::Signal;
 use super::*;
 use crate::container::{Backing, Routes, SHARED};
 use crate::layout::Lifetime;
+use crate::model::Source;
 use crate::target::Compose;
 use crate::{names, storage};
 
@@ -188,6 +189,21 @@ secrets: {key: {environment: KEY}}";
     let missing =
         Fixture::from_text("services: {a: {image: x, ports: [1], volumes: [{type: bind, source: no, target: /a}]}}");
     assert!(Compose.images(&missing.resolved().unwrap()).unwrap_err().starts_with("services.a: cannot mount"));
+}
+
+#[test]
+fn external_volumes_are_ordinary_ones_with_a_warning() {
+    let fixture = Fixture::from_text(
+        "services: {a: {image: x, ports: [1], volumes: ['new:/new', 'old:/old', 'own:/own']}}
+volumes: {new: {external: true, name: store}, old: {external: {name: archive}}, own: {external: false}}",
+    );
+    let volume = |name: &str| Source::Volume { name: Some(name.into()), subpath: "".into(), copy: true };
+    let sources: Vec<_> = fixture.services().remove(0).mounts.into_iter().map(|mount| mount.source).collect();
+    assert_eq!(sources, ["store", "archive", "own"].map(volume));
+    assert_eq!(
+        Compose.warnings(&fixture.resolved().unwrap()),
+        ["external volumes that start empty, without the engine's data: archive, store"]
+    );
 }
 
 #[test]

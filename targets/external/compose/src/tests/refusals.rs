@@ -71,10 +71,7 @@ fn a_bad_project_is_refused_with_its_line() {
         ),
         (format!("{a}, scale: 2, container_name: c}}"), "2: services.a: replicas cannot share"),
         (format!("{a}, volumes: [/v], tmpfs: /v/}}"), "2: services.a: /v is mounted twice"),
-        (
-            format!("{a}, volumes: ['v:/v']}}\nvolumes:\n  v: {{external: true}}"),
-            "4: volumes.v.external: not supported",
-        ),
+        (format!("{a}, secrets: [v]}}\nsecrets:\n  v: {{external: true}}"), "4: secrets.v.external: not supported"),
         (format!("{a}, secrets: [s]}}\nsecrets:\n  s: {{environment: S}}"), "4: secrets.s.environment: the variable S"),
         (format!("{a}}}\nnetworks:\n  n: {{drivers: x}}"), "4: networks.n.drivers: unknown key"),
         (format!("{a}}}\ninclude: [absent.yaml]"), "3: include: cannot read app/absent.yaml"),
