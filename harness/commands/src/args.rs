@@ -1,6 +1,6 @@
 //! Arguments shared by several commands: the scenario, run options and report options.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use duress_report::text::shell_word;
@@ -27,7 +27,8 @@ HTML report are stored in duress-runs/SCENARIO/TIMESTAMP/.";
 pub(crate) struct ScenarioArgs {
     /// A scenario file, or the file or directory of a Compose project; without one, the scenario is built from the options
     pub(crate) scenario: Option<PathBuf>,
-    /// The system under test; see `list targets` [default: the first one listed]
+    /// The system under test; see `list targets` [default: the first one listed, unless the current directory has a
+    /// Compose project or a scenario]
     #[arg(long, value_name = "KIND")]
     pub(crate) target: Option<String>,
     /// Plant a bug in the target, to test that it is detected; see `list bugs`
@@ -68,6 +69,11 @@ pub(crate) struct ScenarioArgs {
 }
 
 impl ScenarioArgs {
+    /// The files that no output may replace.
+    pub(crate) fn inputs(&self) -> Vec<&Path> {
+        Vec::from_iter(self.scenario.as_deref())
+    }
+
     /// These arguments as options for the scenario parser. `time` is the value of `--duration`.
     pub(crate) fn options(&self, time: Option<&str>) -> Options {
         Options {

@@ -11,6 +11,7 @@ use duress_engine::Failure;
 use crate::console;
 use crate::frontend::engine;
 use crate::json;
+use crate::output_kinds::BUNDLE;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -57,6 +58,9 @@ pub(crate) fn bundle(args: &BundleArgs) -> Result<ExitCode, Failure> {
     let is_stdout = output.as_os_str() == "-";
     if args.json && !args.dry_run && is_stdout {
         return Err(Failure::Usage("--json and `-o -` both write to standard output; pass a file name to -o".into()));
+    }
+    if !args.dry_run {
+        duress_engine::output::check(&[BUNDLE.at(&output)], &[&args.from])?;
     }
     if args.standalone {
         source.make_standalone(engine(), args.allow_programs)?;

@@ -156,7 +156,7 @@ fn status(args: &CampaignArgs) -> Result<(), Failure> {
 }
 
 fn collect(args: &CollectArgs) -> Result<ExitCode, Failure> {
-    report_files::begin(&args.reports, None);
+    report_files::begin(&args.reports, None, &Vec::from_iter(args.campaign.kubeconfig.as_deref()))?;
     let limit = args.wait.as_ref().map(|text| scenario::duration("--wait", text)).transpose()?;
     let (campaign, record, engine) = args.campaign.open()?;
     if let Some(limit) = limit

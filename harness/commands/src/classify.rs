@@ -39,6 +39,7 @@ pub(crate) struct ClassifyArgs {
 
 pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
     let common = &args.scenario_args;
+    crate::default_target::check(common)?;
     let (file, options) = (common.scenario.as_deref(), common.options(None));
     let backend = args.backend.select(&[scenario::load(engine(), file, &options)?])?;
     let scenarios = &classify::experiments(engine(), file, &options, backend.is_some())?;

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
-use duress_engine::{Failure, program};
+use duress_engine::{Failure, output, program};
 
 use crate::args::{RUN_EXAMPLES, RunArgs};
+use crate::output_kinds::MAN_PAGE;
 use crate::{
     bundle, campaign, check, classify, cleanup, clock, cluster, compare, conform, console, controller, convert,
     diagram, doctor, explain, generate, hunt, init, internal, list, maelstrom, merge, model, replay, schedule, serve,
@@ -75,8 +76,20 @@ pub(crate) fn completions(shell: clap_complete::Shell) -> Result<ExitCode, Failu
 
 /// Writes a manual page for each command.
 pub(crate) fn manual(directory: &Path) -> Result<ExitCode, Failure> {
-    let written = std::fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(command(), directory));
-    written.map_err(|e| Failure::Usage(format!("cannot write to {}: {e}", directory.display())))?;
+    let mut top = command().disable_help_subcommand(true);
+    top.build();
+    let mut pending = vec![top];
+    let mut pages = Vec::new();
+    while let Some(command) = pending.pop() {
+        pending.extend(command.get_subcommands().filter(|one| !one.is_hide_set()).cloned());
+        let page = clap_mangen::Man::new(command);
+        pages.push((directory.join(page.get_filename()), page));
+    }
+    output::check(&Vec::from_iter(pages.iter().map(|(path, _)| MAN_PAGE.at(path))), &[])?;
+    for (path, page) in &pages {
+        let written = output::create(path).and_then(|mut file| page.render(&mut file));
+        written.map_err(|e| Failure::Usage(format!("cannot write to {}: {e}", directory.display())))?;
+    }
     println!("Wrote the man pages to {}", directory.display());
     Ok(ExitCode::SUCCESS)
 }

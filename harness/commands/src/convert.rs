@@ -1,18 +1,18 @@
 //! `duress convert`: converts a history to another format, and reports any information that is lost.
 
-use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_engine::Failure;
+use duress_engine::{Failure, output};
 use duress_formats::{ConversionLoss, Format, losses, write};
 
 use crate::check::input;
 use crate::check::input::{InputArgs, Named};
 use crate::console;
 use crate::json;
+use crate::output_kinds::HISTORY;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -50,6 +50,7 @@ pub(crate) struct ConvertArgs {
 
 pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     console::check_stdout_conflict(args.json, &args.out)?;
+    output::check(&[HISTORY.at(&args.out)], &[&input::file(&args.from)])?;
     let to = match args.to {
         Some(Named(Some(format))) => format,
         Some(Named(None)) | None => format_from_extension(&args.out, "--to")?,
@@ -100,7 +101,7 @@ pub(crate) fn open(path: &Path) -> Result<Box<dyn Write>, Failure> {
         return Ok(Box::new(BufWriter::with_capacity(1 << 16, ConsoleWriter)));
     }
     let file =
-        File::create(path).map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
+        output::create(path).map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
     Ok(Box::new(BufWriter::with_capacity(1 << 20, file)))
 }
 

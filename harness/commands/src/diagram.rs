@@ -1,16 +1,17 @@
 //! `duress diagram`: draws a run's message sequence diagram.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
 use duress_artifacts::diagram::{Drawing, render};
 use duress_core::history::Time;
-use duress_engine::{Failure, files, scenario};
+use duress_engine::{Failure, output, scenario};
 
-use crate::console;
 use crate::frontend::engine;
-use crate::json;
+use crate::output_kinds::DIAGRAM;
+use crate::{console, convert, json};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -41,7 +42,9 @@ pub(crate) struct DiagramArgs {
 }
 
 pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
-    console::check_stdout_conflict(args.json, args.output.as_deref().unwrap_or(Path::new("-")))?;
+    let path = args.output.as_deref().unwrap_or(Path::new("-"));
+    console::check_stdout_conflict(args.json, path)?;
+    output::check(&[DIAGRAM.at(path)], &[&args.run])?;
     let time = |option, text: &Option<String>| text.as_ref().map(|text| scenario::duration(option, text)).transpose();
     let (from, to) = (time("--from", &args.from)?, time("--to", &args.to)?);
     let Drawing { from, to, svg, same_run } = render(engine(), &args.run, from, to)?;
@@ -50,10 +53,9 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
             "no messages were sent between {from} and {to}; widen the range with --from and --to"
         )));
     }
-    match &args.output {
-        Some(file) => files::write(file, svg.as_bytes())?,
-        None => console::write(svg.as_bytes()),
-    }
+    let mut file = convert::open(path)?;
+    let written = file.write_all(svg.as_bytes()).and_then(|()| file.flush());
+    written.map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
     if args.json {
         let millis = |time: Time| time.0 as f64 / 1e6;
         let file = args.output.as_deref().map(Path::to_string_lossy);

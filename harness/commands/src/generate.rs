@@ -8,13 +8,14 @@ use clap::Args;
 use duress_checker_api::isolation::Level;
 use duress_core::seed::Seed;
 use duress_detect::declare_model;
-use duress_engine::Failure;
+use duress_engine::{Failure, output};
 use duress_formats::{Format, header_lines, write};
 use duress_synth::{HistoryRequest, Label};
 
 use crate::check::input::{Named, format};
 use crate::check::level;
 use crate::json;
+use crate::output_kinds::HISTORY;
 use crate::{console, convert};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -137,6 +138,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
     }
     let path = args.output.as_deref().unwrap_or(Path::new("-"));
     console::check_stdout_conflict(args.json, path)?;
+    output::check(&[HISTORY.at(path)], &[])?;
     let seed = args.seed.unwrap_or_else(duress_engine::scenario::fresh_seed);
     let is_transactions = matches!(args.model.as_str(), "list-append" | "rw-register");
     if args.level.is_some() && !is_transactions {

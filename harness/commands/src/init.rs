@@ -10,6 +10,7 @@ use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use duress_adapter::ScenarioTemplate;
 use duress_checker_api::text;
+use duress_engine::output::{self, OutputKind};
 use duress_engine::{Failure, files, program};
 use duress_report::text::shell_path;
 
@@ -42,7 +43,7 @@ pub(crate) struct InitArgs {
     /// Output directory
     #[arg(long, value_name = "DIR", default_value = ".")]
     dir: PathBuf,
-    /// Overwrite existing files
+    /// Rename files that are in the way to NAME.orig
     #[arg(long)]
     force: bool,
     /// Print the written files as JSON
@@ -75,16 +76,24 @@ pub(crate) fn init(args: &InitArgs, examples: Examples) -> Result<ExitCode, Fail
         None => (args.dir.join(ALL_EXAMPLES), examples()),
     };
     let paths: Vec<PathBuf> = contents.iter().map(|(name, ..)| directory.join(name)).collect();
-    let mut writes: Vec<_> = paths.iter().zip(&contents).collect();
-    if template.is_none() {
-        // Many guides start with `init examples`, so repeating it is not an error.
-        writes.retain(|(path, (_, bytes, _))| !(path.is_file() && fs::read(path).is_ok_and(|found| found == *bytes)));
+    let mut in_the_way = Vec::new();
+    for (path, (_, bytes, _)) in paths.iter().zip(&contents) {
+        // Many guides start with `init examples`, so repeating it is not an error. An edited file is the user's.
+        let is_unchanged = |file: &Path| fs::read(file).is_ok_and(|found| found == *bytes);
+        let kind = OutputKind { name: "an unchanged template", recognizes: &is_unchanged };
+        if path.is_symlink() || output::check(&[kind.at(path)], &[]).is_err() {
+            in_the_way.push(path);
+        }
     }
-    if let Some((path, _)) = writes.iter().find(|(path, _)| !args.force && path.symlink_metadata().is_ok()) {
-        let message = format!("{} already exists; use --force to overwrite it, or another --dir", path.display());
+    if let Some(path) = in_the_way.first().filter(|_| !args.force) {
+        let message = format!("{} already exists; use --force to rename it, or another --dir", path.display());
         return Err(Failure::Usage(message));
     }
-    for (path, (_, bytes, executable)) in writes {
+    for path in in_the_way {
+        let renamed = set_aside(path).map_err(|e| Failure::Usage(format!("cannot rename {}: {e}", path.display())))?;
+        engine().warn(&format!("Renamed {} to {}", path.display(), renamed.display()));
+    }
+    for (path, (_, bytes, executable)) in paths.iter().zip(&contents) {
         write(path, bytes, *executable).map_err(|e| Failure::Usage(format!("cannot write {}: {e}", path.display())))?;
     }
     if args.json {
@@ -102,6 +111,14 @@ pub(crate) fn init(args: &InitArgs, examples: Examples) -> Result<ExitCode, Fail
         );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Gives a file the first free name among `NAME.orig`, `NAME.orig2`, …, and returns that.
+fn set_aside(path: &Path) -> io::Result<PathBuf> {
+    let numbers = std::iter::once(String::new()).chain((2..1000).map(|number: u32| number.to_string()));
+    let mut names = numbers.map(|number| path.with_added_extension(format!("orig{number}")));
+    let free = names.find(|name| name.symlink_metadata().is_err()).ok_or(io::ErrorKind::AlreadyExists)?;
+    fs::rename(path, &free).map(|()| free)
 }
 
 fn write(path: &Path, bytes: &[u8], executable: bool) -> io::Result<()> {

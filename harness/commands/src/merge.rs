@@ -40,7 +40,7 @@ pub(crate) struct MergeArgs {
 }
 
 pub(crate) fn merge(args: &MergeArgs) -> Result<ExitCode, Failure> {
-    report_files::begin(&args.reports, None);
+    report_files::begin(&args.reports, None, &Vec::from_iter(args.paths.iter().map(PathBuf::as_path)))?;
     let mut files = Vec::new();
     for path in &args.paths {
         let found = if path.is_dir() { result_files(path)? } else { vec![path.clone()] };

@@ -7,6 +7,7 @@ use duress_report::text::{shell_path, shell_word};
 use duress_scenario::{Options, Scenario};
 
 use crate::args::{RunArgs, ScenarioArgs};
+use crate::default_target;
 use crate::frontend::engine;
 
 /// The scenario that the arguments describe, with a seed. `time` is the value of `--duration`.
@@ -18,6 +19,7 @@ pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenar
 
 /// Like [`scenario`], but draws no seed if the arguments and the file have none.
 pub(crate) fn unseeded_scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
+    default_target::check(args)?;
     resolve(args.scenario.as_deref(), &args.options(time))
 }
 

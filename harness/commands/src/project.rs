@@ -47,6 +47,12 @@ impl ProjectArgs {
         ))
     }
 
+    /// The scenario's file, and the words of the test command, which may name files too.
+    pub(crate) fn inputs<'a>(&'a self, args: &'a ScenarioArgs) -> Vec<&'a Path> {
+        let files = self.command.iter().map(Path::new).filter(|word| word.is_file());
+        args.inputs().into_iter().chain(files).collect()
+    }
+
     /// Whether the arguments are a command without a project.
     pub(crate) fn is_single_test(&self, args: &ScenarioArgs) -> bool {
         args.scenario.is_none() && !self.command.is_empty() && self.test.is_none() && self.audit.is_none()

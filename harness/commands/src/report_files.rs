@@ -3,21 +3,21 @@
 //! A CI system reads those files whatever happens to the command. So that it never finds the passing report of an earlier
 //! command, [`begin`] replaces them with an "unfinished" report before any work starts. That also covers SIGKILL.
 
-use std::ffi::OsString;
-use std::fs::File;
-use std::io;
-use std::io::{Read, Write};
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::path::{Path, PathBuf};
+use std::ffi::{OsStr, OsString};
+use std::io::{self, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use duress_checker_api::{Class, Verdict};
+use duress_engine::output::{self, Output};
 use duress_engine::{Failure, exit, program};
 use duress_report::ci;
 use duress_report::ci::{CiCheck, CiRun};
 
 use crate::args::ReportArgs;
+use crate::output_kinds::{HTML, JUNIT, MARKDOWN, PERFETTO, SARIF};
 
 /// The state of this process's report files.
 enum State {
@@ -32,9 +32,16 @@ fn state() -> MutexGuard<'static, State> {
     STATE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Marks the CI reports as unfinished, and empties `other`, a file in a format that cannot say so.
-pub(crate) fn begin(args: &ReportArgs, other: Option<&Path>) {
-    write_unfinished(args, Vec::new(), other);
+/// Checks the files against the command's `inputs`. Then marks the CI reports as unfinished, and empties `other`, a file in
+/// a format that cannot say so.
+pub(crate) fn begin(args: &ReportArgs, other: Option<Output<'_>>, inputs: &[&Path]) -> Result<(), Failure> {
+    let mut outputs = Vec::from_iter(other);
+    for (kind, path) in [(JUNIT, &args.junit), (SARIF, &args.sarif), (MARKDOWN, &args.markdown)] {
+        outputs.extend(path.as_deref().map(|path| kind.at(path)));
+    }
+    output::check(&outputs, inputs)?;
+    write_unfinished(args, Vec::new(), other.map(|other| other.path));
+    Ok(())
 }
 
 /// Rewrites the CI reports with the results so far, still marked as unfinished, so that SIGKILL loses none of them.
@@ -43,17 +50,12 @@ pub(crate) fn progress(args: &ReportArgs, finished: Vec<CiRun>) {
 }
 
 fn write_unfinished(args: &ReportArgs, mut reports: Vec<CiRun>, other: Option<&Path>) {
-    // A pipe or a device keeps no old report, and its reader expects exactly one.
-    let is_stored = |path: &Path| {
-        !path.starts_with("/dev/fd")
-            && !matches!(path.to_str(), Some("/dev/stdout" | "/dev/stderr"))
-            && !path.metadata().is_ok_and(|found| !found.is_file())
-    };
     let summary = "The command has not finished: it is still running, or it was interrupted or killed.";
     reports.push(whole_command(Verdict::Unknown, Some(Class::Inconclusive), summary));
     let emptied = other.filter(|path| path.is_file()).map(|path| (path, String::new()));
-    for (path, text) in render(args, &reports).into_iter().chain(emptied).filter(|(path, _)| is_stored(path)) {
-        if write(path, &text, false).is_err() {
+    for (path, text) in render(args, &reports).into_iter().chain(emptied) {
+        // A stream keeps no old report, and its reader expects exactly one.
+        if !output::is_stream(path) && write(path, &text).is_err() {
             // The final write reports the error.
             let _ = std::fs::remove_file(path);
         }
@@ -64,7 +66,7 @@ fn write_unfinished(args: &ReportArgs, mut reports: Vec<CiRun>, other: Option<&P
 /// Writes the CI reports. Returns whether all were written; errors are printed.
 pub(crate) fn publish(args: &ReportArgs, reports: &[CiRun]) -> bool {
     *state() = State::Written;
-    let failed = render(args, reports).into_iter().filter(|(path, text)| !succeeded(path, write(path, text, false)));
+    let failed = render(args, reports).into_iter().filter(|(path, text)| !succeeded(path, write(path, text)));
     failed.count() == 0
 }
 
@@ -90,36 +92,28 @@ pub(crate) fn finish(result: &Result<ExitCode, Failure>) {
     publish(&args, &[report]);
 }
 
-/// Empties the old reports that a rejected command line names. Such a line may name the wrong file by mistake, so only
-/// files that are recognisably reports are touched.
+/// Empties the old reports that a rejected command line names. Any other word of such a line may be an input.
 pub(crate) fn discard_stale() {
-    const MARKS: [(&str, &[&str]); 5] = [
-        ("--junit", &["<testsuites name=\"duress\""]),
-        ("--sarif", &["json.schemastore.org/sarif"]),
-        ("--markdown", &["## Duress: ", "### ✅ ", "### ❔ ", "### ❌ "]),
-        ("--html", &["<title>valid: ", "<title>unknown: ", "<title>invalid: "]),
-        ("--perfetto", &["\"traceEvents\""]),
-    ];
+    let flags =
+        [("--junit", JUNIT), ("--sarif", SARIF), ("--markdown", MARKDOWN), ("--html", HTML), ("--perfetto", PERFETTO)];
     let arguments: Vec<OsString> = std::env::args_os().skip(1).take_while(|word| word != "--").collect();
-    for (at, word) in arguments.iter().enumerate() {
-        for (flag, marks) in MARKS {
-            let path = match word.as_bytes().strip_prefix(flag.as_bytes()) {
-                Some([]) => arguments.get(at + 1).map(PathBuf::from),
-                Some([b'=', path @ ..]) => Some(OsString::from_vec(path.to_vec()).into()),
-                _ => None,
-            };
-            if let Some(path) = path.filter(|path| path.is_file() && starts_with_any(path, marks)) {
-                succeeded(&path, write(&path, "", false));
-            }
+    let mut words = arguments.iter().map(|word| word.as_bytes());
+    let mut reports = Vec::new();
+    let mut inputs = Vec::new();
+    let as_path = |word| Path::new(OsStr::from_bytes(word));
+    while let Some(word) = words.next() {
+        let mut parts = word.splitn(2, |byte| *byte == b'=');
+        let name = parts.next().unwrap_or_default();
+        match flags.iter().find(|(flag, _)| flag.as_bytes() == name) {
+            Some((_, kind)) => reports.extend(parts.next().or_else(|| words.next()).map(|path| kind.at(as_path(path)))),
+            None => inputs.push(as_path(word)),
         }
     }
-}
-
-/// Whether one of `marks` occurs in the first kilobyte of a file.
-fn starts_with_any(path: &Path, marks: &[&str]) -> bool {
-    let mut head = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(1024).read_to_end(&mut head));
-    read.is_ok() && marks.iter().any(|mark| String::from_utf8_lossy(&head).contains(mark))
+    for report in reports {
+        if report.path.is_file() && !output::is_stream(report.path) && output::check(&[report], &inputs).is_ok() {
+            succeeded(report.path, write(report.path, ""));
+        }
+    }
 }
 
 /// A report with one test case that stands for the whole command.
@@ -138,13 +132,9 @@ fn render<'a>(args: &'a ReportArgs, reports: &[CiRun]) -> Vec<(&'a Path, String)
     [junit, sarif, markdown].into_iter().flatten().collect()
 }
 
-/// Writes or appends to a file, and creates its folder if necessary.
-pub(crate) fn write(path: &Path, text: &str, append: bool) -> io::Result<()> {
-    if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-        std::fs::create_dir_all(folder)?;
-    }
-    let mut file = File::options().create(true).write(true).append(append).truncate(!append).open(path)?;
-    file.write_all(text.as_bytes())
+/// Writes a file that has passed [`output::check`].
+pub(crate) fn write(path: &Path, text: &str) -> io::Result<()> {
+    output::create(path)?.write_all(text.as_bytes())
 }
 
 /// Prints the error of writing to `path`, if there is one, and returns whether there was none.

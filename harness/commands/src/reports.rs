@@ -9,7 +9,7 @@ use duress_artifacts::caveats::caveat;
 use duress_artifacts::counterexample::steps;
 use duress_artifacts::html::stored_report;
 use duress_checker_api::Verdict;
-use duress_engine::{RunDir, RunResults, program_sim};
+use duress_engine::{RunDir, RunResults, output, program_sim};
 use duress_report::ci::CiRun;
 use duress_report::{ci, order, perfetto, terminal};
 use duress_scenario::Scenario;
@@ -33,7 +33,9 @@ pub(crate) fn publish(args: &ReportArgs, reports: &[CiRun], json: bool) -> bool 
         }
         if let Some(summary) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()) {
             let summary = Path::new(&summary);
-            written &= report_files::succeeded(summary, report_files::write(summary, &ci::markdown(reports), true));
+            let file = File::options().create(true).append(true).open(summary);
+            let appended = file.and_then(|mut file| file.write_all(ci::markdown(reports).as_bytes()));
+            written &= report_files::succeeded(summary, appended);
         }
     }
     written
@@ -101,7 +103,7 @@ pub(crate) fn show_with(
 /// Writes every operation and fault of a run as a Perfetto trace, if `file` is given. Returns `false` if that fails.
 pub(crate) fn trace(checked: &RunResults, file: Option<&Path>) -> bool {
     let Some((file, run)) = file.and_then(|file| Some((file, checked.run()?))) else { return true };
-    let written = File::create(file).map(BufWriter::new).and_then(|mut to| {
+    let written = output::create(file).map(BufWriter::new).and_then(|mut to| {
         perfetto::write(&run, &mut to)?;
         to.flush()
     });

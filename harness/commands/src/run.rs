@@ -19,12 +19,14 @@ use duress_scenario::Scenario;
 
 use crate::args::RunArgs;
 use crate::frontend::engine;
+use crate::output_kinds::PERFETTO;
 use crate::ticker::Ticker;
 use crate::{console, options, report_files, reports};
 
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
-    report_files::begin(&args.reports, args.perfetto.as_deref());
     let scenario_args = &args.scenario_args;
+    let trace = args.perfetto.as_deref().map(|file| PERFETTO.at(file));
+    report_files::begin(&args.reports, trace, &args.project.inputs(scenario_args))?;
     let mut scenario = args.project.scenario(scenario_args, args.time.as_deref())?;
     scenario.seed.get_or_insert_with(duress_engine::scenario::fresh_seed);
     if args.backend == SIM {

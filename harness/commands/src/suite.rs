@@ -89,7 +89,7 @@ pub(crate) fn preflight(args: &SuiteArgs) -> Result<Preflight, Failure> {
 }
 
 pub(crate) fn suite(args: &SuiteArgs) -> Result<ExitCode, Failure> {
-    report_files::begin(&args.reports, None);
+    report_files::begin(&args.reports, None, &[&args.file])?;
     let suite = duress_suite::read(&args.file)?;
     if let Some([good, bad]) = args.bisect.as_deref() {
         return run_bisection(args, &suite, good, bad);

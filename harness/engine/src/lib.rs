@@ -31,6 +31,7 @@ pub mod maelstrom;
 #[cfg(feature = "model-check")]
 pub mod model_check;
 pub mod node_logs;
+pub mod output;
 pub mod process_group;
 pub mod program;
 pub mod program_sim;

@@ -22,6 +22,7 @@ mod preflight;
 mod prepared;
 mod project;
 mod self_tests;
+mod testable;
 
 pub use admission::default_jobs;
 pub(crate) use batch::max_jobs;
@@ -34,3 +35,4 @@ pub(crate) use isolation::Confirmation;
 pub use launch::{LaunchOptions, execute};
 pub use preflight::{backend, check, check_capture};
 pub use project::{ProjectTests, scenario_for_command, try_tests};
+pub use testable::{Testable, testable_in};

@@ -259,9 +259,9 @@ fn link_latest(parent: &Path, name: &Path) -> io::Result<()> {
     linked
 }
 
-/// Renames `latest` if it is a directory, as `cp -L`, zip and CI artifacts leave it. It may be the only copy of its run.
+/// Renames `latest` unless it is a link. `cp -L`, zip and CI artifacts leave a directory, which may be the only copy of its run.
 fn set_aside(latest: &Path) -> io::Result<()> {
-    if !latest.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+    if !latest.symlink_metadata().is_ok_and(|found| !found.is_symlink()) {
         return Ok(());
     }
     let mut names = (1..1000).map(|number| latest.with_file_name(format!("{LATEST}-copy-{number}")));

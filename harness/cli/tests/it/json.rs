@@ -34,7 +34,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("validate", "validate s.yaml --minimize target.read_quorum=1..3 --time-limit 100ms"),
     ("compare", "compare s.yaml --with target.read_quorum=1 --runs 2"),
     ("classify", "classify --target quorum --nodes 3"),
-    ("schedule", "schedule --seed 7"),
+    ("schedule", "schedule --target paxos --seed 7"),
     ("schedule", "schedule examples/takeover-cut.yaml"),
     ("generate", "generate --anomaly stale-read --seed 1 -o made.edn"),
     ("check", "check made.edn"),

@@ -21,6 +21,7 @@ mod library;
 mod model;
 mod obligations;
 mod output;
+mod output_files;
 mod planted_bugs;
 mod recording;
 mod releases;

@@ -167,7 +167,7 @@ fn commands_do_not_write_through_symbolic_links() {
     }
     for (line, code) in [
         (&*format!("check {RUN}"), 0),
-        (&format!("bundle {RUN}"), 0),
+        (&format!("bundle {RUN}"), 255),
         ("init exec --force", 0),
         ("hunt s.yaml --set target.read_quorum=1 --set target.write_quorum=1 --shrink 0s --no-report", 1),
     ] {

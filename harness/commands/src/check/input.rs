@@ -1,6 +1,6 @@
 //! The arguments that locate and parse a history.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use duress_check::{Input, Location, locate};
@@ -140,6 +140,14 @@ pub(crate) fn find(path: &Path) -> Result<Input, Failure> {
     }
     let (Location::Run(path) | Location::File(path)) = locate(path)?;
     Ok(Input::Path(path))
+}
+
+/// The file that [`find`] reads, which may be inside a directory. No output may replace it.
+pub(crate) fn file(path: &Path) -> PathBuf {
+    match find(path) {
+        Ok(Input::Path(file)) => file,
+        _ => path.into(),
+    }
 }
 
 #[cfg(test)]

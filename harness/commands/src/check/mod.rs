@@ -21,6 +21,7 @@ use duress_engine::check::{check_run, check_trusted_run};
 use self::options::Options;
 use self::output::Output;
 use crate::frontend::engine;
+use crate::output_kinds::HTML;
 use crate::report_files;
 
 pub(crate) const EXAMPLES: &str = "\
@@ -72,7 +73,9 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
         crate::list::models();
         return Ok(ExitCode::SUCCESS);
     }
-    report_files::begin(&output.reports, output.html.as_deref());
+    let page = output.html.as_deref().map(|file| HTML.at(file));
+    let files: Vec<PathBuf> = paths.iter().map(|path| input::file(path)).collect();
+    report_files::begin(&output.reports, page, &Vec::from_iter(files.iter().map(PathBuf::as_path)))?;
     let input = match &paths[..] {
         [path] => input::find(path)?,
         _ => Input::Merged(paths.iter().map(|path| input::find(path)).collect::<Result<_, _>>()?),

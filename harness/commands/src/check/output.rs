@@ -38,7 +38,7 @@ pub(super) struct Output {
 impl Output {
     /// Writes the page of `--html`, if one was asked for. Returns `false` if that fails.
     fn write_page(&self, page: impl FnOnce() -> String) -> bool {
-        self.html.as_ref().is_none_or(|file| report_files::succeeded(file, report_files::write(file, &page(), false)))
+        self.html.as_ref().is_none_or(|file| report_files::succeeded(file, report_files::write(file, &page())))
     }
 
     /// Reports a checked history and returns the exit code.
@@ -95,7 +95,7 @@ impl Output {
         }
         let agrees = check::stored(directory).is_some_and(|stored| same_verdicts(&stored, &checked.results));
         if as_recorded && agrees && !self.reports.no_report && is_missing(directory.report()) {
-            report_files::succeeded(&directory.report(), report_files::write(&directory.report(), &page(), false));
+            report_files::succeeded(&directory.report(), report_files::write(&directory.report(), &page()));
         }
         let written = self.write_page(page);
         // The stored page is of no use if it shows another verdict.

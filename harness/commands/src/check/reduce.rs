@@ -1,5 +1,6 @@
 //! `duress reduce`: minimizes an invalid history and writes the result.
 
+use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -8,13 +9,13 @@ use clap::Args;
 use duress_check::{Counterexample, MinimizeOptions, Minimized, Options, minimize, read_unambiguous};
 use duress_checker_api::Verdict;
 use duress_checker_api::text;
-use duress_engine::{Failure, exit};
+use duress_engine::{Failure, exit, output};
 use duress_formats::{Format, write};
 
 use super::input::InputArgs;
 use super::{input, model};
-use crate::console;
-use crate::json;
+use crate::output_kinds::HISTORY;
+use crate::{console, convert, json};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -51,6 +52,7 @@ pub(crate) struct ReduceArgs {
 
 pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     console::check_stdout_conflict(args.json, &args.output)?;
+    output::check(&[HISTORY.at(&args.output)], &[&input::file(&args.history)])?;
     let input = input::find(&args.history)?;
     let model = args.model.as_deref().map(model).transpose()?;
     let (models, reading) = (model.iter().cloned().collect(), args.reading.options());
@@ -79,12 +81,9 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     };
     let format = if small.format.is_writable() { small.format } else { Format::Json };
     let failed = |e| Failure::infrastructure(&format!("cannot write {}", args.output.display()), e);
-    let mut bytes = Vec::new();
-    let lost = write(&small, format, &mut bytes).map_err(failed)?;
-    match args.output.as_os_str() == "-" {
-        true => console::write(&bytes),
-        false => std::fs::write(&args.output, &bytes).map_err(failed)?,
-    }
+    let mut file = convert::open(&args.output)?;
+    let lost = write(&small, format, &mut file).map_err(failed)?;
+    file.flush().map_err(failed)?;
     if args.json {
         let output = json::ReduceOutput {
             file: Some(args.output.to_string_lossy().into_owned()),

@@ -1,6 +1,6 @@
 //! The options of `maelstrom test`: Maelstrom's own, those that it inherits from Jepsen, and a few of Duress.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use duress_engine::Failure;
@@ -167,6 +167,12 @@ impl JepsenArgs {
 }
 
 impl TestArgs {
+    /// The files that no output may replace.
+    pub(super) fn inputs(&self) -> Vec<&Path> {
+        let program = self.args.iter().chain([&self.bin]).map(Path::new).filter(|word| word.is_file());
+        program.chain(self.nodes_file.as_deref()).collect()
+    }
+
     /// The equivalent `duress run`, and a note on each option that has no effect.
     pub(super) fn translate(&self) -> Result<(RunArgs, Vec<String>), Failure> {
         let jepsen_notes = self.jepsen.notes()?;

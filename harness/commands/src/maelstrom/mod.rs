@@ -40,7 +40,7 @@ enum Maelstrom {
 
 pub(crate) fn maelstrom(args: &MaelstromArgs) -> Result<ExitCode, Failure> {
     let Maelstrom::Test(args) = &args.command;
-    report_files::begin(&args.reports, None);
+    report_files::begin(&args.reports, None, &args.inputs())?;
     if engine().target("maelstrom").is_none() {
         return Err(Failure::Usage("this program was built without the maelstrom target".into()));
     }

@@ -134,7 +134,8 @@ impl ValidateArgs {
 const DEFAULT_TIMES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
 
 pub(crate) fn validate(args: &ValidateArgs) -> Result<ExitCode, Failure> {
-    crate::report_files::begin(&args.reports, None);
+    let inputs = [args.scenario_args.inputs(), args.file.inputs()].concat();
+    crate::report_files::begin(&args.reports, args.file.output(), &inputs)?;
     let shard = args.shard.shard.map(|shard| shard::MatrixShard::open(args, shard)).transpose()?;
     if let Some(code) = config_file::validate(args)? {
         return Ok(code);

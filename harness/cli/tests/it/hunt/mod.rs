@@ -226,8 +226,8 @@ fn rejects_invalid_arguments() {
     workspace.write("rubbish.repro.yaml", "format: 1\nnothing: else\n");
     for line in [
         "hunt --runs 0",
-        "hunt --time-limit soon",
-        "hunt --also meteorite",
+        "hunt s.yaml --time-limit soon",
+        "hunt s.yaml --also meteorite",
         "hunt no-such-file.yaml",
         "replay rubbish.repro.yaml",
         "replay no-such.repro.yaml",

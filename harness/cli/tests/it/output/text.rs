@@ -23,8 +23,8 @@ fn output_fits_80_columns_except_commands_and_paths() {
         (0, "list workloads"),
         (0, "list backends"),
         (0, "check --list-models"),
-        (0, "schedule --seed 1"),
-        (0, "run --backend sim --seed 1 --duration 5s"),
+        (0, "schedule --target paxos --seed 1"),
+        (0, "run --target paxos --backend sim --seed 1 --duration 5s"),
         (0, "compare --with target.nodes=3 --set duration=5s --rate 100 --runs 2 --seed 1"),
         (1, "model primary-backup --set target.failover=timeout"),
         (1, &format!("hunt {UNSAFE} --shrink 200ms")),
@@ -41,7 +41,7 @@ fn output_fits_80_columns_except_commands_and_paths() {
 #[test]
 fn verbose_adds_tables() {
     let workspace = Workspace::new();
-    for line in ["hunt s.yaml --runs 5", "run --backend sim --seed 1 --duration 5s"] {
+    for line in ["hunt s.yaml --runs 5", "run --target paxos --backend sim --seed 1 --duration 5s"] {
         let tables = |line: &str| stdout(&workspace, 0, line).matches('┌').count();
         assert!(tables(&format!("-v {line}")) > tables(line), "{line}");
     }
@@ -49,9 +49,9 @@ fn verbose_adds_tables() {
 
 #[test]
 fn rerun_commands_use_standard_flags() {
-    let output = stdout(&Workspace::new(), 0, "run --world sim --time 5s --seed 1 --json");
+    let output = stdout(&Workspace::new(), 0, "run --target paxos --world sim --time 5s --seed 1 --json");
     let output: Value = serde_json::from_str(&output).unwrap();
-    assert_eq!(output["again"], "duress run --duration 5s --backend sim --seed 1");
+    assert_eq!(output["again"], "duress run --target paxos --duration 5s --backend sim --seed 1");
 }
 
 #[test]

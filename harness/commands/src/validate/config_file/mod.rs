@@ -12,6 +12,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use duress_configs::patch::Patch;
 use duress_configs::sandbox::Programs;
 use duress_configs::{Analysis, Guarantee, Input, InstalledServers, Product};
+use duress_engine::output::{self, Output};
 use duress_engine::{Failure, files, program};
 use duress_report::text::{shell_path, shell_word};
 use duress_validate::config_file::{ConfigAssessment, printable};
@@ -21,7 +22,8 @@ use super::ValidateArgs;
 use super::real::BackendArgs;
 use crate::args::ScenarioArgs;
 use crate::frontend::engine;
-use crate::{console, reports};
+use crate::output_kinds::PATCH;
+use crate::{console, report_files, reports};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Configuration files")]
@@ -48,6 +50,18 @@ pub(super) struct FileArgs {
     /// Write the patch as a diff for `patch -p1` or `git apply`
     #[arg(long, value_name = "FILE")]
     patch: Option<PathBuf>,
+}
+
+impl FileArgs {
+    /// The files that no output may replace.
+    pub(super) fn inputs(&self) -> Vec<&Path> {
+        self.companions.iter().map(PathBuf::as_path).collect()
+    }
+
+    /// The file of `--patch`.
+    pub(super) fn output(&self) -> Option<Output<'_>> {
+        self.patch.as_deref().map(|file| PATCH.at(file))
+    }
 }
 
 fn guarantee_parser() -> PossibleValuesParser {
@@ -93,7 +107,9 @@ pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure>
     let path = analysis.files.first().unwrap_or(path);
     let patch = Patch::new(&analysis, if guarantees.is_empty() { &analysis.default_guarantees } else { &guarantees });
     if let Some(file) = diff {
-        write_diff(file, patch.as_ref(), &inputs, &analysis)
+        // The included files are known only now.
+        output::check(&[PATCH.at(file)], &Vec::from_iter(analysis.files.iter().map(PathBuf::as_path)))?;
+        write_diff(file, patch.as_ref(), &inputs)
             .map_err(|message| Failure::Usage(printable(&format!("--patch: {message}"))))?;
     }
     if *run && !analysis.rejected() {
@@ -146,17 +162,9 @@ fn combine(args: &FileArgs, mut analyses: Vec<Analysis>, guarantees: &[Guarantee
 }
 
 /// Without edits the file is empty, so that an earlier diff cannot be taken for this one.
-fn write_diff(file: &Path, patch: Option<&Patch>, inputs: &[Input], analysis: &Analysis) -> Result<(), String> {
-    let is_input =
-        |path: PathBuf| analysis.files.iter().any(|input| input.canonicalize().is_ok_and(|input| input == path));
-    if file.is_file()
-        && (file.canonicalize().is_ok_and(is_input)
-            || std::fs::read(file).is_ok_and(|old| !old.is_empty() && !old.starts_with(b"--- ")))
-    {
-        return Err(format!("{} exists and is not a diff; name a new file", file.display()));
-    }
+fn write_diff(file: &Path, patch: Option<&Patch>, inputs: &[Input]) -> Result<(), String> {
     let diff = patch.map_or(Ok(String::new()), |patch| patch.diff(inputs))?;
-    std::fs::write(file, diff).map_err(|error| format!("cannot write {}: {error}", file.display()))
+    report_files::write(file, &diff).map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 
 fn input(path: &Path, product: Option<Product>, is_first: bool) -> Result<Input, Failure> {

@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use duress_engine::output::{self, OutputKind};
 use duress_engine::{Engine, Failure};
 use serde::Deserialize;
 
@@ -17,6 +18,10 @@ const MAX_BYTES: u64 = 64 << 20;
 /// A retry can start while the previous attempt is still alive, or before a file server has expired a dead node's lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(300);
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A damaged file counts too, so that its shard can run again.
+const RESULT_FILE: OutputKind<'_> =
+    OutputKind { name: "the result of a shard", recognizes: &|file| output::head(file).contains("\"duress_shard\"") };
 
 /// The result file of a running shard. No other process writes it until this value is dropped.
 pub struct ShardFile {
@@ -40,6 +45,7 @@ impl ShardFile {
             engine.warn("warning: the scenario names too many files to hash; a change to some of them is not detected");
         }
         let path = directory.join(format!("{}.json", shard.name()));
+        output::check(&[RESULT_FILE.at(&path)], &[])?;
         let lock = fs::create_dir_all(directory).and_then(|()| lock(engine, &path));
         let _lock = lock.map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
         Ok(ShardFile { path, name: name.to_owned(), shard, inputs, _lock })
