@@ -4,12 +4,13 @@
 //! write error. This module shadows `println!` and related macros in the whole crate, because the standard ones panic
 //! on such errors.
 
+use std::collections::BTreeMap;
 use std::fmt::{Arguments, Display};
 use std::io;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use duress_checker_api::{Class, Tally, Verdict};
 use duress_engine::{Failure, program};
@@ -18,6 +19,7 @@ use duress_report::terminal;
 use duress_report::terminal::Options;
 use duress_report::text::{printable, without_log_commands};
 use duress_scenario::Scenario;
+use duress_secrets::Mask;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -57,6 +59,19 @@ pub(crate) fn options() -> Options {
     *OPTIONS.get_or_init(Options::for_stdout)
 }
 
+/// The masks of the command's scenarios, by their names.
+static MASKS: RwLock<BTreeMap<String, Mask>> = RwLock::new(BTreeMap::new());
+
+/// Masks the secrets of a scenario in all further messages. Results are masked already, but progress and warnings are not.
+pub(crate) fn hide_secrets_of(scenario: &Scenario) {
+    let mask = scenario.mask();
+    MASKS.write().unwrap_or_else(PoisonError::into_inner).insert(scenario.name.clone(), mask);
+}
+
+fn masked(text: String) -> String {
+    MASKS.read().unwrap_or_else(PoisonError::into_inner).values().fold(text, |text, mask| mask.identifier(&text))
+}
+
 /// The width of help, and of wrapped output in a pipe, in columns.
 pub(crate) const WIDTH: usize = 80;
 
@@ -71,7 +86,7 @@ pub(crate) fn configure(colour: Option<bool>, verbose: bool, wrap_pipes: bool) {
 
 /// Prints a line or a drawing to standard output without wrapping it.
 pub(crate) fn print_unwrapped(text: &str) {
-    write((escaped(text) + "\n").as_bytes());
+    write((escaped(&masked(text.into())) + "\n").as_bytes());
 }
 
 /// Prints a labelled path on one line, so that it can be copied.
@@ -81,7 +96,7 @@ pub(crate) fn print_path(label: &str, path: &Path) {
 
 /// Prints to standard output, wrapped to the terminal's width. Control characters and CI log commands are escaped.
 pub(crate) fn print_stdout(args: Arguments<'_>) {
-    let wrapped = terminal::fold(&printable(&args.to_string(), options().colour), options());
+    let wrapped = terminal::fold(&printable(&masked(args.to_string()), options().colour), options());
     write(without_log_commands(&wrapped).as_bytes());
 }
 
@@ -102,7 +117,7 @@ pub(crate) fn write(bytes: &[u8]) {
 pub(crate) fn print_stderr(args: Arguments<'_>) {
     // `options()` would fix the options before `--color` is applied.
     let colour = OPTIONS.get().is_some_and(|options| options.colour);
-    let line = without_log_commands(&printable(&args.to_string(), colour));
+    let line = without_log_commands(&printable(&masked(args.to_string()), colour));
     let _ = writeln!(io::stderr(), "{line}");
 }
 
@@ -198,8 +213,15 @@ pub(crate) fn failure(failure: &Failure) {
 
 /// Prints a fatal error, as JSON if requested.
 pub(crate) fn error(kind: &str, code: u8, message: &dyn Display) {
+    // The error may be about a scenario or an argument that could not be read.
+    let arguments: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+    let mut message = message.to_string();
+    // The controller of a run masks its own errors, and a simulated one must not search the machine.
+    if arguments.get(1).is_none_or(|command| command != "inside") {
+        message = Mask::for_command(&arguments).identifier(&message);
+    }
     if wants_json() {
-        let error = json::ErrorDetail { kind: kind.into(), code, message: message.to_string() };
+        let error = json::ErrorDetail { kind: kind.into(), code, message };
         print_stderr(format_args!("{}", json::to_value(&json::ErrorOutput { error })));
     } else {
         print_stderr(format_args!("{}: {message}", program::name()));

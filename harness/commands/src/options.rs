@@ -7,8 +7,8 @@ use duress_report::text::{shell_path, shell_word};
 use duress_scenario::{Options, Scenario};
 
 use crate::args::{RunArgs, ScenarioArgs};
-use crate::default_target;
 use crate::frontend::engine;
+use crate::{console, default_target};
 
 /// The scenario that the arguments describe, with a seed. `time` is the value of `--duration`.
 pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
@@ -20,7 +20,7 @@ pub(crate) fn scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenar
 /// Like [`scenario`], but draws no seed if the arguments and the file have none.
 pub(crate) fn unseeded_scenario(args: &ScenarioArgs, time: Option<&str>) -> Result<Scenario, Failure> {
     default_target::check(args)?;
-    resolve(args.scenario.as_deref(), &args.options(time))
+    resolve(args.scenario.as_deref(), &args.options(time)).inspect(console::hide_secrets_of)
 }
 
 /// The scenario in a file, which may also be a Compose project.
@@ -60,5 +60,5 @@ pub(crate) fn rerun_command(scenario: &Scenario, args: &RunArgs) -> String {
     arguments.extend(run.pcap.then(|| "--pcap".to_string()));
     arguments.push(format!("--seed {}", scenario.seed.unwrap_or_default()));
     arguments.extend(run.project.words());
-    arguments.join(" ")
+    scenario.mask().command(&arguments.join(" "))
 }

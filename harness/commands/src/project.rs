@@ -12,7 +12,7 @@ use duress_scenario::Scenario;
 
 use crate::args::{ProjectArgs, ScenarioArgs};
 use crate::frontend::engine;
-use crate::options;
+use crate::{console, options};
 
 /// The files that mark the root of a project without a scenario.
 const MANIFESTS: [&str; 9] = [
@@ -35,11 +35,13 @@ impl ProjectArgs {
             return options::unseeded_scenario(args, time);
         }
         if self.is_single_test(args) {
-            return real::scenario_for_command(engine(), &self.command, &args.options(time));
+            return real::scenario_for_command(engine(), &self.command, &args.options(time))
+                .inspect(console::hide_secrets_of);
         }
         if let Some(file) = &args.scenario
             && let Some(scenario) = real::scenario_for_compose_file(engine(), file, &tests, &args.options(time))?
         {
+            console::hide_secrets_of(&scenario);
             return Ok(scenario);
         }
         Err(Failure::Usage(

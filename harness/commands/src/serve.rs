@@ -15,9 +15,9 @@ use crate::json;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  # Browse ./duress-runs at http://127.0.0.1:8080
+  # Browse ./duress-runs; prints a link with an access token
   duress serve
-  # Accept remote clients; prints a URL with an access token
+  # Accept remote clients
   duress serve /srv/runs --listen 0.0.0.0:8080
   # Remove old runs, passing runs first
   duress serve --keep-for 30d --keep-size 20GiB

@@ -38,6 +38,11 @@ impl ShardArgs {
         command: &str,
         inputs: Inputs,
     ) -> Result<ShardFile, Failure> {
+        // The default directory of the results is the first that a shard creates in that of the runs.
+        if self.shard_dir.is_none() {
+            let failed = |e| Failure::infrastructure(&format!("cannot create {}", out.display()), e);
+            duress_engine::run_dir::create_private(out).map_err(failed)?;
+        }
         let directory = self.shard_dir.clone().unwrap_or_else(|| out.join(format!("{name}-{command}-shards")));
         ShardFile::open(engine(), &directory, name, shard, inputs)
     }

@@ -70,8 +70,13 @@ impl std::ops::Deref for RunResults {
 const ROUTINE_FACTS: usize = 4;
 
 impl RunResults {
-    fn new(directory: &RunDir, decision: Decision, facts: Vec<(String, String)>, history: PackedRun) -> RunResults {
-        let mask = directory.mask();
+    fn new(
+        directory: &RunDir,
+        mask: Mask,
+        decision: Decision,
+        facts: Vec<(String, String)>,
+        history: PackedRun,
+    ) -> RunResults {
         RunResults {
             decision: masked(decision, &mask),
             facts,
@@ -149,9 +154,11 @@ fn check_in_scope(
     settings: &Settings,
     accept: impl FnOnce(&[Box<dyn Checker>]) -> Result<(), Failure>,
 ) -> Result<RunResults, Failure> {
+    // Unlike the stored scenario, this one may have secrets of the command line.
+    let mask = Mask::for_run(&scenario.to_yaml(), directory.path());
     let Some(history) = packed_history(directory, settings.budget.history_bytes())? else {
         let decision = decide(&[], vec![over_budget(&settings.budget)]);
-        return Ok(RunResults::new(directory, decision, facts(directory), PackedRun::default()));
+        return Ok(RunResults::new(directory, mask, decision, facts(directory), PackedRun::default()));
     };
     let (run, early_end) = (RunView::packed(&history), program_sim::early_end(directory));
     // A storm after healing is the target's own doing, so the history until then counts.
@@ -162,7 +169,7 @@ fn check_in_scope(
     if let Some(report) = early_end.clone().filter(|_| !run.as_ref().is_ok_and(is_storm)) {
         let evidence = Evidence::new(Obligation::Complete, Some(report.summary.clone()));
         let decision = decide(&[Obligation::Complete], vec![report.with(evidence)]);
-        return Ok(RunResults::new(directory, decision, Vec::new(), history));
+        return Ok(RunResults::new(directory, mask, decision, Vec::new(), history));
     }
     let run = run.map_err(|e| unreadable(directory, &e))?;
     let manual_run = directory.manual_log().exists().then_some(&run);
@@ -180,7 +187,7 @@ fn check_in_scope(
     let decision = blame::assign(examiner.decide_view(&run, settings), &run);
     let decision = rounds::require_all(decision, &run, scenario);
     drop(run);
-    Ok(RunResults::new(directory, decision, facts(directory), history))
+    Ok(RunResults::new(directory, mask, decision, facts(directory), history))
 }
 
 /// Whether the history and the logs of a run in progress have a violation already. A known one does not count, or it would
@@ -235,6 +242,7 @@ pub fn recorded(directory: &RunDir) -> Result<Option<RunResults>, Failure> {
     let Some(decision) = stored_decision(directory) else { return Ok(None) };
     Ok(Some(RunResults::new(
         directory,
+        directory.mask(),
         decision,
         facts(directory),
         packed_history(directory, usize::MAX)?.unwrap_or_default(),

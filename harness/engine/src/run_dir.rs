@@ -1,5 +1,7 @@
 //! The layout of a stored run: `<out>/<scenario>/<time>/`, with a `latest` link next to it.
 
+mod privacy;
+
 use std::fs::File;
 use std::io;
 #[cfg(unix)]
@@ -11,8 +13,9 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use duress_scenario::Scenario;
-use duress_secrets::Mask;
+use duress_secrets::{Mask, StoredScenario};
 
+pub use self::privacy::create_private;
 use crate::{Engine, Failure, SIM, files};
 
 /// The name of the link to a scenario's latest run.
@@ -43,8 +46,20 @@ impl RunDir {
     /// Like [`RunDir::create`], and stores `scenario` in the new directory.
     pub fn with_scenario(engine: &Engine, out: &Path, name: &str, scenario: &Scenario) -> Result<RunDir, Failure> {
         let directory = RunDir::create(engine, out, name)?;
-        files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
+        directory.store_scenario(scenario)?;
         Ok(directory)
+    }
+
+    /// Writes the scenario, with a reference in place of each secret.
+    pub fn store_scenario(&self, scenario: &Scenario) -> Result<(), Failure> {
+        files::write(&self.scenario(), scenario.to_stored_yaml().as_bytes())
+    }
+
+    /// Like [`RunDir::store_scenario`] for the resolved `yaml`, and leaves its secrets for the run's controller.
+    #[doc(hidden)]
+    pub fn hand_over(&self, yaml: &str) -> Result<(), Failure> {
+        duress_secrets::run::hand_over(&self.path, StoredScenario::new(yaml.into()))
+            .map_err(|e| Failure::infrastructure(&format!("cannot write {}", self.scenario().display()), e))
     }
 
     /// Like [`RunDir::create`], but `latest` keeps pointing at the previous run until [`RunDir::make_latest`].
@@ -70,14 +85,18 @@ impl RunDir {
 
     fn create_unique(out: &Path, scenario: &str) -> io::Result<RunDir> {
         let parent = out.join(scenario);
-        std::fs::create_dir_all(&parent)?;
+        create_private(out)?;
+        create_private(&parent)?;
         let parent = parent.canonicalize()?;
         let stamp = humantime::format_rfc3339_seconds(SystemTime::now()).to_string().replace(['-', ':'], "");
         for attempt in 0..1000 {
             let name = if attempt == 0 { stamp.clone() } else { format!("{stamp}-{attempt}") };
             let path = parent.join(&name);
             match std::fs::create_dir(&path) {
-                Ok(()) => return Ok(RunDir { _active: lock_active(&path).map(Arc::new), path }),
+                Ok(()) => {
+                    privacy::protect(&path)?;
+                    return Ok(RunDir { _active: lock_active(&path).map(Arc::new), path });
+                }
                 Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(e) => return Err(e),
             }
@@ -134,7 +153,7 @@ impl RunDir {
         &self.path
     }
 
-    /// The scenario as it was run, with every default.
+    /// The scenario as it was run, with every default, and with a reference in place of each secret.
     pub fn scenario(&self) -> PathBuf {
         self.path.join("scenario.yaml")
     }
@@ -144,7 +163,7 @@ impl RunDir {
     pub fn mask(&self) -> Mask {
         let file = self.scenario();
         let yaml = if file.is_file() { files::read(&file).unwrap_or_default() } else { Vec::new() };
-        Mask::for_scenario(&String::from_utf8_lossy(&yaml))
+        Mask::for_run(&String::from_utf8_lossy(&yaml), &self.path)
     }
 
     /// The conformance script, if the run has one.

@@ -78,11 +78,19 @@ pub fn upgraded(engine: &Engine, stored: &[u8]) -> Option<String> {
     scenario.ok().as_ref().map(Scenario::to_yaml)
 }
 
-/// The scenario of a stored run, as it was run. It is not validated again.
+/// The scenario of a stored run, as it was run. It is not validated again, and has references in place of its secrets.
 pub fn stored(engine: &Engine, directory: &RunDir) -> Result<Scenario, Failure> {
     let file = directory.scenario();
     Scenario::parse_stored(&String::from_utf8_lossy(&read(&file)?), &file.display().to_string(), &engine.definitions())
         .map_err(usage)
+}
+
+/// Like [`stored`], with the secrets that were [handed over](RunDir::hand_over) to the run or that their sources have.
+pub fn with_secrets(engine: &Engine, directory: &RunDir) -> Result<Scenario, Failure> {
+    let file = directory.scenario();
+    let yaml = duress_secrets::run::resolve(directory.path(), &String::from_utf8_lossy(&read(&file)?));
+    let yaml = yaml.map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
+    Scenario::parse_stored(&yaml, &file.display().to_string(), &engine.definitions()).map_err(usage)
 }
 
 pub(crate) fn usage(error: duress_scenario::Error) -> Failure {
@@ -120,7 +128,8 @@ pub fn describe(scenario: &Scenario) -> String {
 /// Like [`describe`], with the given description of the faults.
 pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
     if scenario.workload.runs_single_test() {
-        let command = one_line(&scenario.workload.options.words("command").join(" "), MAX_COMMAND_CHARS);
+        let command = scenario.mask().text(&scenario.workload.options.words("command").join(" ")).0;
+        let command = one_line(&command, MAX_COMMAND_CHARS);
         return format!("{}: `{command}` on one host, seed {}", scenario.name, scenario.seed.unwrap_or_default());
     }
     let bug = scenario.target.bug().map(|bug| format!("planted bug: {}. {}\n", bug.name, bug.about));

@@ -9,6 +9,7 @@ use duress_campaign::batch::{
 use duress_campaign::shards::Shard;
 use duress_engine::{Failure, program};
 use duress_report::text::shell_path;
+use duress_secrets::secrets::Secrets;
 
 use super::{CampaignArgs, output, refuse};
 use crate::check::input::size;
@@ -119,6 +120,13 @@ fn preflight(args: &SubmitArgs) -> Result<Preflight, Failure> {
     if let Some(word) = args.command.iter().take_while(|word| *word != "--").find(is_reserved) {
         return Err(Failure::Usage(format!(
             "remove {word} from the command: the campaign controls the shards' files, and `campaign collect` reports"
+        )));
+    }
+    if let Some(secret) = Secrets::in_arguments(&args.command).distinctive().next() {
+        return Err(Failure::Usage(format!(
+            "the command has a secret ({}), which the scheduler would show to other users; move it to the scenario or to \
+             a .env file",
+            secret.origin
         )));
     }
     if args.memory.is_some_and(|bytes| bytes < 1 << 20) {

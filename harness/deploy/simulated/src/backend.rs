@@ -116,7 +116,7 @@ impl Simulator {
         let directory = PathBuf::from(std::mem::replace(directory, RUN_DIRECTORY.into()));
         let options = read_if_present(&directory.join(OPTIONS_FILE))?;
         let options = options.map_or_else(|| Ok(SimulationOptions::default()), |json| serde_json::from_slice(&json))?;
-        let original = fs::read_to_string(directory.join(SCENARIO_FILE))?;
+        let original = duress_secrets::run::resolved_scenario(&directory)?;
         let mask = || Mask::for_scenario(&original);
         let trace_mask = options.records_events().then(mask);
         let scenario = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
@@ -150,7 +150,7 @@ impl Simulator {
     /// Whether the preparation in `directory` saw the target's files at the same paths as a relocated scenario does. The
     /// files of the workload can change the layout.
     fn has_same_target(&self, directory: &Path, relocated: &str) -> io::Result<bool> {
-        let original = fs::read_to_string(directory.join(SCENARIO_FILE))?;
+        let original = duress_secrets::run::resolved_scenario(directory)?;
         let preparation = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
         let parse = |yaml| duress_yaml::from_str::<serde_json::Value>(yaml).map_err(io::Error::other);
         Ok(parse(&preparation.yaml)?["target"] == parse(relocated)?["target"])

@@ -210,7 +210,7 @@ impl Repro {
     /// The repro as a file.
     pub fn to_yaml(&self) -> String {
         let case = &self.case;
-        let scenario = serde_yaml::from_str(&case.bare_scenario().to_yaml());
+        let scenario = serde_yaml::from_str(&case.bare_scenario().to_stored_yaml());
         let file = File {
             format: FORMAT,
             duress: self.version.clone(),

@@ -39,7 +39,7 @@ pub(crate) fn masked(mut decision: Decision, mask: &Mask) -> Decision {
 pub fn known_findings(scenario: &Scenario) -> Vec<KnownFinding> {
     let mut known = scenario.limits.known_findings.clone();
     if !known.is_empty() {
-        let mask = Mask::for_scenario(&scenario.to_yaml());
+        let mask = scenario.mask();
         for signature in known.iter_mut().filter_map(|entry| entry.signature.as_mut()) {
             *signature = mask.identifier(signature);
         }

@@ -38,6 +38,10 @@ fn recheck(
     let directory = open(path)?;
     options.require_whole_run(&directory.history())?;
     let mut scenario = crate::scenario::stored(engine, &directory)?;
+    // A checker program may take a secret. Any other run can be checked on a machine that lacks its secrets.
+    if scenario.checkers.iter().flatten().any(|checker| checker.is_program()) {
+        scenario = crate::scenario::with_secrets(engine, &directory)?;
+    }
     prepare(&mut scenario);
     let checked = check(engine, &directory, &scenario, &options.settings(budget_of(&scenario)), |checkers| {
         let checkers: Vec<&dyn Checker> = checkers.iter().map(Box::as_ref).collect();

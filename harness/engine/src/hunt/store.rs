@@ -4,6 +4,7 @@ use std::path::Path;
 
 use duress_hunt::{FindingRecord, Totals};
 use duress_scenario::Scenario;
+use duress_secrets::{StoredScenario, stored};
 use serde::Serialize;
 
 use super::HuntRequest;
@@ -70,7 +71,9 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
     let directory = directory.ok_or_else(|| refuse("no hunt that can be resumed"))?;
     let stored = scenario::stored(engine, &directory)?;
     scenario.seed = scenario.seed.or(stored.seed);
-    if stored.to_yaml() != scenario.to_yaml() {
+    // A secret of the command line has no source. The hashes of the inputs show whether a secret has changed.
+    let given = StoredScenario::new(scenario.to_yaml()).values;
+    if stored::restore(&stored.to_yaml(), &given).ok() != Some(scenario.to_yaml()) {
         return Err(refuse("the scenario or the seed differs from the latest hunt"));
     }
     let stored_settings = files::read(&directory.path().join(SETTINGS))?;

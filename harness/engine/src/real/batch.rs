@@ -20,7 +20,7 @@ use super::preflight::check;
 use super::prepared::PreparedDisks;
 use crate::assemble::Scope;
 use crate::program_sim::{self, SimulationOptions, SimulationRecord, Surroundings};
-use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM, files};
+use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM};
 
 /// The time between two checks of whether a simulated run is overdue.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -238,7 +238,6 @@ impl<'a> Batch<'a> {
             Err(failure) => return BatchRun::new(None, Err(failure), began.elapsed()),
         };
         let execution = self.supervise(scenario, &directory, is_overdue, &|launch| {
-            files::write(&directory.scenario(), scenario.to_yaml().as_bytes())?;
             let options =
                 SimulationOptions { surroundings: self.surroundings.clone(), ..options.cloned().unwrap_or_default() };
             if self.is_simulated() && options != SimulationOptions::default() {

@@ -5,11 +5,12 @@ use std::time::Duration;
 use duress_deploy_api::Backend;
 use duress_real_run::{ControlRequest, OnlineCheck, Progress, RunError, RunPlan, SelfTest};
 use duress_scenario::Scenario;
+use duress_secrets::Mask;
 use tokio::sync::{mpsc, watch};
 
 use super::plan::{self, RunInputs};
 use super::{LaunchOptions, online_checker};
-use crate::{ControllerFailure, Engine, Failure, RunDir, assemble, scenario, script};
+use crate::{ControllerFailure, Engine, Failure, RunDir, SIM, assemble, scenario, script};
 
 /// A real run that is ready to start.
 pub struct Controller {
@@ -21,7 +22,7 @@ pub struct Controller {
 impl Controller {
     /// Prepares the run of the scenario, and of the script if there is one, that is stored in `directory`.
     pub fn new(engine: &Engine, directory: &RunDir, options: LaunchOptions<'_>) -> Result<Controller, Failure> {
-        let scenario = scenario::stored(engine, directory)?;
+        let scenario = scenario::with_secrets(engine, directory)?;
         let mut assembled = plan::assemble(engine, &scenario, directory.path())?;
         if directory.script().exists() {
             assembled.generator = script::read(engine, &directory.script())?.generator();
@@ -62,7 +63,7 @@ impl Controller {
     pub fn prepare_nodes(self, backend: &dyn Backend) -> Result<(), Failure> {
         let RunInputs { plan, target, .. } = self.assembled;
         duress_real_run::prepare_nodes(&plan, backend, &*target)
-            .map_err(|error| record_failure(&self.directory, &error))
+            .map_err(|error| record_failure(&self.directory, backend, &error))
     }
 
     /// Executes the run and writes `run.json`. Setting `stop` ends the run early.
@@ -74,7 +75,7 @@ impl Controller {
     ) -> Result<(), Failure> {
         let RunInputs { plan, target, generator } = self.assembled;
         let ended = duress_real_run::run(plan, backend, target, generator, progress, stop).await;
-        let ended = ended.map_err(|error| record_failure(&self.directory, &error))?;
+        let ended = ended.map_err(|error| record_failure(&self.directory, backend, &error))?;
         let text = serde_json::to_string_pretty(&ended).map_err(std::io::Error::from);
         text.and_then(|text| std::fs::write(self.directory.run_summary(), text + "\n"))
             .map_err(|e| Failure::infrastructure("cannot write run.json", e))
@@ -82,12 +83,13 @@ impl Controller {
 }
 
 /// Logs and stores the error of a run. It may quote logs and commands, so it is masked.
-fn record_failure(directory: &RunDir, error: &RunError) -> Failure {
-    let (message, _) = directory.mask().text(&error.to_string());
+fn record_failure(directory: &RunDir, backend: &dyn Backend, error: &RunError) -> Failure {
+    // A simulated controller must not depend on the machine's files, so its supervisor masks its output.
+    let mask = if backend.name() == SIM { Mask::for_scenario("") } else { directory.mask() };
+    let (message, _) = mask.text(&error.to_string());
     // A cluster in the background has no visible standard error, so the log must have the reason too.
     tracing::error!("the run failed: {message}");
-    let (summary, _) = directory.mask().text(&error.summary());
-    ControllerFailure { message: summary, not_formed: error.not_formed() }.store(directory);
+    ControllerFailure { message: error.summary(), not_formed: error.not_formed() }.store(directory);
     match error {
         RunError::SelfTest(_) | RunError::Commands(_) => Failure::Usage(message),
         _ => Failure::infrastructure("the run failed", message),

@@ -132,8 +132,8 @@ fn ending(run: &RunDir) -> Option<(String, Option<program_sim::Abort>)> {
 fn prepare(directory: &RunDir, path: &Path) -> io::Result<RunDir> {
     fs::create_dir(path)?;
     let repetition = RunDir::open(path)?;
-    for input in [RunDir::scenario, RunDir::script].into_iter().filter(|input| input(directory).exists()) {
-        fs::copy(input(directory), input(&repetition))?;
+    if directory.script().exists() {
+        fs::copy(directory.script(), repetition.script())?;
     }
     Ok(repetition)
 }

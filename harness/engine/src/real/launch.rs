@@ -45,7 +45,7 @@ impl LaunchOptions<'_> {
     };
 }
 
-/// Executes and checks the run whose scenario is stored in `directory`. `show` receives the results even if the run
+/// Executes and checks the run of `scenario` in `directory`. `show` receives the results even if the run
 /// failed. A simulation that is invalid or aborted is confirmed by an isolated one.
 pub fn execute(
     engine: &Engine,
@@ -72,7 +72,7 @@ pub fn execute(
     execution.into_results()
 }
 
-/// A run whose scenario is stored in its directory.
+/// A run with its directory.
 pub(super) struct Launch<'a> {
     pub(super) engine: &'a Engine,
     pub(super) backend: &'a dyn Backend,
@@ -175,8 +175,18 @@ impl Launch<'_> {
         Ok(Execution { checked, failure, confirmation })
     }
 
-    /// Carries out the run in `directory`, from prepared disks if it can have some.
+    /// Carries out the run in `directory`, which has the scenario's secrets only meanwhile.
     fn run_controller(&self, directory: &RunDir) -> Result<Ended, Failure> {
+        let yaml = self.scenario.to_yaml();
+        directory.hand_over(&yaml)?;
+        let ended = self.prepare_and_enter(directory);
+        duress_secrets::run::keep_recorded(directory.path(), &yaml)
+            .map_err(|e| Failure::infrastructure("cannot remove the secrets from the run directory", e))?;
+        ended
+    }
+
+    /// Carries out the run in `directory`, from prepared disks if it can have some.
+    fn prepare_and_enter(&self, directory: &RunDir) -> Result<Ended, Failure> {
         super::images::pin(self.engine, self.backend, self.scenario, directory)?;
         if self.backend.name() != SIM {
             return self.enter(directory, directory, false);

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use super::pool::lock;
 use crate::program_sim::{self, SimulationOptions};
-use crate::{Engine, Failure, RunDir, files};
+use crate::{Engine, Failure, RunDir};
 
 /// A hunt with `target.vary` has many targets, and a database has tens of megabytes.
 const MAX_KEPT: usize = 8;
@@ -72,7 +72,7 @@ impl PreparedDisks {
             let failed = |e| Failure::infrastructure("cannot create a directory for the `prepare` steps", e);
             let temporary = tempfile::Builder::new().prefix(".prepared-").tempdir_in(&self.parent).map_err(failed)?;
             let directory = RunDir::open(temporary.path()).map_err(failed)?;
-            files::write(&directory.scenario(), text.as_bytes())?;
+            directory.hand_over(&text)?;
             let SimulationOptions { isolated, surroundings, .. } = options.clone();
             let options = SimulationOptions { is_preparation: true, isolated, surroundings, ..Default::default() };
             program_sim::configure(&directory, &options)?;

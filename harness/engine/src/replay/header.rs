@@ -108,7 +108,8 @@ impl ReproHeader {
     /// The whole repro file. Each of the `remarks` becomes a comment.
     pub fn with_scenario(&self, remarks: &[String], scenario: &duress_scenario::Scenario) -> String {
         let remarks: String = remarks.iter().map(|line| format!("# {line}\n")).collect();
-        format!("{}\n{remarks}{}{}", self.envelope, scenario.to_yaml(), self.trailer())
+        let remarks = scenario.mask().identifier(&remarks);
+        format!("{}\n{remarks}{}{}", self.envelope, scenario.to_stored_yaml(), self.trailer())
     }
 
     /// The text below the scenario.

@@ -101,7 +101,7 @@ impl Problem {
         let (file, line, column, source_line) = match location {
             SourceLocation::Text { line, column, width } => {
                 let (line, column) = clamp_position(text, line, column);
-                (file.to_string(), line, column, source_line(text, line, column, width))
+                (file.to_string(), line, column, source_line(&duress_secrets::blank(text), line, column, width))
             }
             SourceLocation::Option(option) | SourceLocation::Implicit(option) => (option.to_string(), 0, 0, None),
             SourceLocation::Whole => (file.to_string(), 0, 0, None),

@@ -42,6 +42,7 @@ mod plugin_options;
 mod reference;
 mod rounds;
 mod scenario;
+mod secrets;
 mod spelling;
 mod steps;
 mod target;

@@ -25,7 +25,7 @@ impl Override {
     /// # Errors
     /// If there is no `=` or no key.
     pub fn set(assignment: &str) -> Result<Override, Error> {
-        let typed: Arc<str> = format!("--set {}", excerpt(assignment)).into();
+        let typed: Arc<str> = format!("--set {}", excerpt(&duress_secrets::blank(assignment))).into();
         match assignment.split_once('=') {
             Some((path, value)) if !path.trim().is_empty() => {
                 Ok(Override { path: path.trim().into(), value: value.trim().into(), typed })

@@ -81,6 +81,12 @@ const SCENARIO: &[Key] = &[
     ),
     ("limits", "a map", "", "Resource limits and service requirements."),
     ("seed", "an integer", "random", "The seed of all random decisions."),
+    (
+        "secrets",
+        "a map",
+        "",
+        "Written into repros and stored scenarios: the [source of each secret](secrets.md#references).",
+    ),
 ];
 
 /// The keys of `hosts`.

@@ -7,6 +7,8 @@ use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_deploy_api::{Network, Placement};
 use duress_fault::{Fault, Schedule};
+use duress_secrets::stored::{self, References};
+use duress_secrets::{Mask, StoredScenario};
 use serde_yaml::Value;
 
 use crate::document::{self, Located};
@@ -15,6 +17,7 @@ use crate::faults::FaultContext;
 use crate::fields::Field;
 use crate::hosts::{read_placement, write_placement};
 use crate::origin::Origin;
+use crate::secrets;
 use crate::spelling::RUN_DURATION;
 use crate::steps::{self, Step, StepAction, StepContext};
 use crate::workload::{CLIENT_EXAMPLE, MISSING_CLIENT, lacks_client, tested_services};
@@ -49,6 +52,9 @@ pub struct Scenario {
     pub limits: Limits,
     /// Determines every random decision. If absent, each run draws a new seed.
     pub seed: Option<u64>,
+    /// The sources of the secrets that the other fields have tokens for. Only [`Scenario::parse_stored`] leaves any.
+    #[doc(hidden)]
+    pub references: References,
 }
 
 const MAX_CLIENTS: u16 = 16;
@@ -73,7 +79,7 @@ impl Scenario {
     }
 
     /// Reads the scenario that a run has stored. The run has already happened, so the rules about what may run are not
-    /// applied again, and no file that the scenario names is read.
+    /// applied again, no file that the scenario names is read, and its secrets stay references.
     ///
     /// The result describes the run. It is safe to run only if it [can be written](Scenario::can_be_written).
     ///
@@ -103,7 +109,11 @@ impl Scenario {
                 overrides.iter().try_for_each(|one| one.apply(&mut root, plugins))?;
             }
             let base = Path::new(file).parent().unwrap_or(Path::new(""));
-            let scenario = Scenario::read(&root, &name_from(&stem), plugins, base, origin)?;
+            if origin == Origin::User {
+                secrets::resolve(&mut root, base)?;
+            }
+            let references = secrets::take_references(&mut root)?;
+            let scenario = Scenario { references, ..Scenario::read(&root, &name_from(&stem), plugins, base, origin)? };
             if root.get("target").is_none() {
                 let problem = Problem::new(&root.location, "the scenario has no `target`");
                 return Err(problem.suggest(minimal_example(plugins)));
@@ -370,6 +380,7 @@ impl Scenario {
             log_patterns,
             limits,
             seed,
+            references: References::default(),
         };
         if let Some(round) = round.filter(|_| origin == Origin::User) {
             scenario.check_rounds(&round)?;
@@ -377,7 +388,18 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// The scenario as a file, with every default spelled out. Reading it gives this scenario.
+    /// The scenario as a file to store, commit or upload. It names the source of each secret in place of its value.
+    pub fn to_stored_yaml(&self) -> String {
+        StoredScenario::new(self.to_yaml()).yaml
+    }
+
+    /// The mask for the secrets of the scenario, its files and its surroundings.
+    #[doc(hidden)]
+    pub fn mask(&self) -> Mask {
+        Mask::for_scenario(&self.to_yaml())
+    }
+
+    /// The scenario with every default spelled out, and with its secrets. Reading it gives this scenario.
     pub fn to_yaml(&self) -> String {
         yaml::text(&self.to_value())
     }
@@ -385,6 +407,7 @@ impl Scenario {
     pub(crate) fn to_value(&self) -> Value {
         let checkers = self.checkers.as_ref().map(|all| all.iter().map(CheckerConfig::write).collect::<Vec<_>>());
         let hosts = (self.hosts != Placement::default()).then(|| write_placement(&self.hosts));
+        let references = serde_yaml::to_value(&self.references).ok().filter(|_| !self.references.is_empty());
         let entries = [
             ("name", self.name.as_str().into()),
             ("target", self.target.write()),
@@ -399,10 +422,11 @@ impl Scenario {
             ("known_findings", KnownFinding::write_all(&self.limits.known_findings)),
             ("limits", self.limits.write()),
             ("seed", optional(self.seed)),
+            (stored::KEY, optional(references)),
         ];
         // Most scenarios set none of these keys.
         let is_omitted = |key: &str, value: &Value| {
-            matches!(key, "hosts" | "steps" | "log_patterns" | "known_findings") && value.is_null()
+            matches!(key, "hosts" | "steps" | "log_patterns" | "known_findings" | stored::KEY) && value.is_null()
         };
         map_of(entries.into_iter().filter(|(key, value)| !is_omitted(key, value)))
     }

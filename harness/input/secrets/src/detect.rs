@@ -1,6 +1,11 @@
 //! Finds credentials in text by their position: after a secret's name, in a URL, or as a known program's argument.
 
+mod commands;
+
 use std::ops::Range;
+
+use commands::command;
+pub(crate) use commands::{in_arguments, words};
 
 /// The prefix of the tokens that replace credentials.
 pub(crate) const MARK: &str = "__MASKED_";
@@ -34,6 +39,8 @@ pub(crate) enum Syntax {
     Code,
     /// Logs and messages, where `password authentication failed` is a sentence.
     Prose,
+    /// Lock files, whose keys are the names of packages.
+    Dependencies,
 }
 
 /// How strongly a name suggests a credential.
@@ -48,7 +55,8 @@ pub(crate) enum Hint {
 pub(crate) fn hint(name: &str) -> Option<Hint> {
     const PASSWORD_PARTS: [&str; 5] = ["password", "passwd", "passphrase", "secret", "credential"];
     const PASSWORD_ENDINGS: [&str; 4] = ["pass", "pwd", "masterauth", "rootpw"];
-    const TOKEN_ENDINGS: [&str; 8] = ["token", "key", "auth", "authorization", "cookie", "dsn", "salt", "pepper"];
+    const TOKEN_ENDINGS: [&str; 10] =
+        ["token", "key", "auth", "authorization", "cookie", "jsessionid", "phpsessid", "dsn", "salt", "pepper"];
     /// A name that ends in one of these configures a credential and does not hold it.
     const SETTINGS: &str = "file path dir mode method methods type plugin policy user username name enabled enable \
         required encryption length timeout ttl port host url uri count size prefix conf cnf yaml yml json toml ini sh py";
@@ -91,7 +99,23 @@ pub(crate) fn is_literal(value: &str, hint: Hint) -> bool {
         || is_shell_variable
         || is_placeholder
         || value.contains(MARK)
+        // A printed command has `"${NAME:?}"` in place of a secret.
+        || value.contains(":?}")
+        || !value.contains(char::is_alphanumeric)
+        || is_version_range(value)
         || hint == Hint::Token && (is_path() || is_small_number()))
+}
+
+/// Whether a value selects the version of a package, whose name may be `cookie`, `minipass` or `path-key`.
+fn is_version_range(value: &str) -> bool {
+    let is_version = |word: &str| {
+        let release = word.split(['-', '+']).next().unwrap_or_default();
+        let parts: Vec<&str> = release.trim_start_matches(['^', '~', '<', '>', '=', 'v']).split('.').collect();
+        let is_number = |part: &&str| matches!(*part, "x" | "*") || part.len() <= 4 && part.parse::<u16>().is_ok();
+        parts.iter().all(is_number) && (parts.len() > 1 || word.starts_with(['^', '~', '<', '>']))
+    };
+    let first = value.split([' ', ',', '(']).find(|word| word.contains(char::is_alphanumeric));
+    ["npm:", "workspace:"].iter().any(|protocol| value.starts_with(protocol)) || first.is_some_and(is_version)
 }
 
 /// The credential in the whole `value` of a variable, header or option called `name`.
@@ -137,21 +161,17 @@ fn is_random(word: &str) -> bool {
     word.len() >= MIN_LENGTH && changes * 4 >= word.len() && word.contains(|c: char| c.is_ascii_digit())
 }
 
-/// The credentials in the text of a `.env` file.
-pub(crate) fn in_variable_file(text: &str) -> Vec<&str> {
-    let mut values: Vec<&str> = in_text(text, Syntax::Config).into_iter().map(|found| &text[found.range]).collect();
-    for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
-        let value = value.split(" #").next().unwrap_or_default().trim().trim_matches(['"', '\'']);
-        if is_secret_variable(name.trim(), value) {
-            values.push(value);
-        }
-    }
-    values
+/// The credentials in the value of a variable: all of it, or parts such as the password of a URL.
+pub(crate) fn in_assignment(name: &str, value: &str) -> Vec<CredentialMatch> {
+    let whole = CredentialMatch { range: 0..value.len(), name: name.into(), is_variable: true };
+    let own = in_variable(name, value).or_else(|| is_secret_variable(name, value).then_some(whole));
+    own.into_iter().chain(in_text(value, Syntax::Config)).collect()
 }
 
 /// Whether lines of a `.env` file show a credential.
 pub fn shows_credential(text: &str) -> bool {
-    !in_variable_file(text).is_empty()
+    let is_secret = |(name, value): &(String, String)| is_secret_variable(name, value);
+    !in_text(text, Syntax::Config).is_empty() || crate::variable_file::parse(text).iter().any(is_secret)
 }
 
 /// The length of a leading HTTP authentication scheme, with its space.
@@ -165,8 +185,11 @@ pub(crate) fn in_text(text: &str, syntax: Syntax) -> Vec<CredentialMatch> {
     let mut found = private_keys(text);
     let mut offset = 0;
     for line in text.split_inclusive('\n') {
-        let in_line = url_passwords(line).into_iter().chain(assignments(line, syntax)).chain(command(line, syntax));
-        found.extend(in_line.map(|credential| credential.shifted(offset)));
+        let mut in_line = url_passwords(line);
+        if syntax != Syntax::Dependencies {
+            in_line.extend(assignments(line, syntax).into_iter().chain(command(line, syntax)));
+        }
+        found.extend(in_line.into_iter().map(|credential| credential.shifted(offset)));
         offset += line.len();
     }
     found
@@ -186,7 +209,7 @@ fn private_keys(text: &str) -> Vec<CredentialMatch> {
 }
 
 /// The passwords in `scheme://user:password@host`, and in Go's `user:password@tcp(host)`.
-fn url_passwords(line: &str) -> Vec<CredentialMatch> {
+pub(crate) fn url_passwords(line: &str) -> Vec<CredentialMatch> {
     let is_delimiter = |c: char| c.is_whitespace() || "/\"'".contains(c);
     let in_urls = line.match_indices("://").filter_map(|(at, _)| {
         let authority = line[at + 3..].split(is_delimiter).next()?;
@@ -230,6 +253,7 @@ fn assignments(line: &str, syntax: Syntax) -> Vec<CredentialMatch> {
                 range.start + scheme_length(&line[range.clone()])..range.end
             }
             _ if syntax == Syntax::Code && quotes % 2 == 0 => continue,
+            _ if separator == ":" && is_cookie_header(name) => cookies(line, start),
             _ if syntax == Syntax::Prose
                 && hint == Hint::Token
                 && separator == ":"
@@ -246,6 +270,30 @@ fn assignments(line: &str, syntax: Syntax) -> Vec<CredentialMatch> {
         }
     }
     found
+}
+
+fn is_cookie_header(name: &str) -> bool {
+    name.to_ascii_lowercase().ends_with("cookie")
+}
+
+/// The cookies of a header whose value is at `start`: all `name=value` pairs, because any of them may be the session.
+fn cookies(line: &str, start: usize) -> Range<usize> {
+    let mut end = start;
+    for pair in line[start..].split_inclusive(';') {
+        let word = pair.trim_start();
+        // An escaped line end or a quote ends a header that a message quotes.
+        let length = word.find(|c: char| c.is_whitespace() || "\\'".contains(c)).unwrap_or(word.len());
+        if !word[..length].contains('=') {
+            break;
+        }
+        end += pair.len() - word.len() + length;
+        if length < word.len() {
+            break;
+        }
+    }
+    let found = line[start..end].trim_end_matches([';', ',', '}', ')']);
+    let found = if found.matches('"').count() % 2 == 1 { found.trim_end_matches('"') } else { found };
+    start..start + found.len()
 }
 
 /// The contents of the string literal that opens at `start`, if one does.
@@ -277,170 +325,5 @@ fn unquoted(line: &str, start: usize, lead: Option<char>) -> Range<usize> {
     start..start + word.len()
 }
 
-/// The words of a command or of a list literal, without their quotes.
-pub(crate) fn words(line: &str) -> Vec<Range<usize>> {
-    let (mut words, mut at) = (Vec::new(), 0);
-    while let Some(skipped) = line[at..].find(|c: char| !c.is_whitespace() && !",[(".contains(c)) {
-        let start = at + skipped;
-        if let Some(word) = quoted(line, start) {
-            at = word.end + 1;
-            words.push(word);
-        } else {
-            at = line[start..].find(char::is_whitespace).map_or(line.len(), |length| start + length);
-            words.push(start..start + line[start..at].trim_end_matches([',', ';', ']', ')', '"', '\'']).len());
-        }
-    }
-    words
-}
-
-/// The credentials in a line that is a command or a directive such as `requirepass x`.
-fn command(line: &str, syntax: Syntax) -> Vec<CredentialMatch> {
-    let ranges = words(line);
-    let words: Vec<&str> = ranges.iter().map(|range| &line[range.clone()]).collect();
-    let is_quoted = |index: usize| line[..ranges[index].start].ends_with(['"', '\'']);
-    let arguments = in_arguments(&words).into_iter().filter(|(index, _)| syntax != Syntax::Code || is_quoted(*index));
-    let mut found: Vec<CredentialMatch> =
-        arguments.map(|(index, credential)| credential.shifted(ranges[index].start)).collect();
-    for (index, word) in words.iter().enumerate() {
-        let previous = index.checked_sub(1).map_or("", |previous| words[previous]);
-        let is_directive = syntax == Syntax::Config && index == 1 && words.len() == 2 && !word.starts_with(['=', ':']);
-        let is_sql = is_quoted(index) && syntax != Syntax::Code && !word.contains(' ');
-        // In `"password": "x"`, the colon is no value.
-        let is_sql = is_sql && index > 0 && ranges[index].start > ranges[index - 1].end + 1;
-        let is_plain_name = previous.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
-        let is_password = (is_directive || is_sql) && is_plain_name && hint(previous) == Some(Hint::Password);
-        let is_identified_by = is_sql && previous.eq_ignore_ascii_case("by");
-        let is_identified_by =
-            is_identified_by && words[..index].iter().rev().take(4).any(|word| word.eq_ignore_ascii_case("identified"));
-        if (is_password || is_identified_by) && is_literal(word, Hint::Password) {
-            found.push(CredentialMatch::new(ranges[index].clone(), if is_password { previous } else { "password" }));
-        } else if is_quoted(index) && word.contains(' ') {
-            // A quoted word cannot contain its own kind of quote unescaped, so this recursion is shallow.
-            found.extend(
-                command(word, Syntax::Prose).into_iter().map(|credential| credential.shifted(ranges[index].start)),
-            );
-        }
-    }
-    found
-}
-
-/// The credentials among a command's arguments, each with the index of its word.
-pub(crate) fn in_arguments(words: &[&str]) -> Vec<(usize, CredentialMatch)> {
-    const PROGRAMS: [&str; 10] =
-        ["redis", "valkey", "keydb", "mysql", "mariadb", "mongo", "sshpass", "curl", "etcdctl", "rabbitmq"];
-    let mut found = Vec::new();
-    let (mut program, mut has_acl) = ("", false);
-    for (index, &word) in words.iter().enumerate() {
-        let mut add = |index: usize, start: usize, name: &str, hint: Hint| {
-            let value = words.get(index).and_then(|word| word.get(start..)).unwrap_or_default();
-            if is_literal(value, hint) && (start > 0 || !value.starts_with("--")) {
-                found.push((index, CredentialMatch::new(start..start + value.len(), name)));
-            }
-        };
-        let file_name = word.rsplit('/').next().unwrap_or(word);
-        program = PROGRAMS.into_iter().find(|known| file_name.starts_with(known)).unwrap_or(program);
-        has_acl |= matches!(word, "user" | "--user" | "SETUSER" | "setuser");
-        let next = words.get(index + 1).copied().unwrap_or_default();
-        // The number of words up to the end of this command.
-        let remaining =
-            || words[index + 1..].iter().take(4).take_while(|word| !word.starts_with(['|', '&', '>', '-'])).count();
-        match (program, word) {
-            ("redis" | "valkey" | "keydb", "-a") | ("mongo" | "sshpass", "-p") => {
-                add(index + 1, 0, "password", Hint::Password)
-            }
-            ("mysql" | "mariadb", _) if word.starts_with("-p") => add(index, 2, "password", Hint::Password),
-            ("curl" | "etcdctl", "-u" | "--user" | "add") => {
-                next.find(':').into_iter().for_each(|colon| add(index + 1, colon + 1, "password", Hint::Password));
-            }
-            ("curl" | "etcdctl", _) if word.starts_with("--user=") => {
-                word.find(':').into_iter().for_each(|colon| add(index, colon + 1, "password", Hint::Password));
-            }
-            ("rabbitmq", "add_user" | "change_password") => add(index + 2, 0, "password", Hint::Password),
-            (_, "auth-pass") => add(index + 2, 0, word, Hint::Password),
-            (_, "requirepass" | "masterauth") => add(index + 1, 0, word, Hint::Password),
-            (_, "AUTH") if matches!(remaining(), 1 | 2) => add(index + remaining(), 0, "password", Hint::Password),
-            _ if has_acl && word.starts_with('>') && !word.contains(['/', '&']) => {
-                add(index, 1, "password", Hint::Password)
-            }
-            _ => match word.split_once('=') {
-                Some((name, _)) if name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c)) => {
-                    // `password=x dbname=y` in one word is a connection string, and `--password=x y` is not.
-                    let is_one_value =
-                        (name.starts_with('-') || !word.contains(' ')) && !word.contains(['"', '\'', '&', ';']);
-                    hint(name)
-                        .filter(|_| is_one_value)
-                        .into_iter()
-                        .for_each(|hint| add(index, name.len() + 1, name, hint));
-                }
-                None if word.starts_with('-') && !word.contains(' ') && !next.starts_with('-') => {
-                    hint(word).into_iter().for_each(|hint| add(index + 1, 0, word, hint));
-                }
-                _ => {}
-            },
-        }
-    }
-    found
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn values(text: &str, syntax: Syntax) -> Vec<&str> {
-        let mut values: Vec<&str> = in_text(text, syntax).into_iter().map(|found| &text[found.range]).collect();
-        values.dedup();
-        values
-    }
-
-    #[test]
-    fn credentials_are_found_in_commands_and_configuration() {
-        for text in [
-            "redis-server --requirepass s3cr --port 1",
-            "exec redis-cli -h db -a s3cr ping",
-            "sh -c 'redis-server --masterauth s3cr'",
-            "mysql -uroot -ps3cr test",
-            "curl -u me:s3cr http://db/",
-            "etcdctl --user=root:s3cr get x",
-            "rabbitmqctl add_user me s3cr",
-            "java -Dssl.keyStorePassword=s3cr Main",
-            "PGPASSWORD=s3cr psql",
-            "port 1\nrequirepass \"s3cr\"\n",
-            "sentinel auth-pass main s3cr",
-            "user me on >s3cr ~* +@all",
-            "AUTH me s3cr",
-            "postgres://me:s3cr@db:5432/test",
-            "redis://:s3cr@db",
-            "me:s3cr@tcp(db:3306)/test",
-            "jdbc:postgresql://db/test?password=s3cr&ssl=true",
-            "Server=db;Pwd=s3cr;Database=test",
-            "user=me password='s3cr' dbname=test",
-            "default_pass = s3cr",
-            "superuser: {username: me, password: s3cr}",
-            r#"{"name": "me", "password": "s3cr", "key": "x"}"#,
-            "curl -H 'Authorization: Bearer s3cr' db",
-            "X-Api-Key: s3cr",
-            "CREATE USER me WITH PASSWORD 's3cr';",
-            "mysql -e \"CREATE USER me IDENTIFIED BY 's3cr'\"",
-        ] {
-            assert_eq!(values(text, Syntax::Config), ["s3cr"], "{text}");
-        }
-        assert_eq!(values("amqp://me:p@ss@db", Syntax::Config), ["p@ss"]);
-        let key = "-----BEGIN EC PRIVATE KEY-----\nMHcC\n-----END EC PRIVATE KEY-----";
-        assert_eq!(values(&format!("é\n{key}\n"), Syntax::Config), [key]);
-        assert_eq!(values("db = connect(password=\"s3cr\", token=token)", Syntax::Code), ["s3cr"]);
-    }
-
-    #[test]
-    fn settings_references_code_and_sentences_are_left_alone() {
-        for (text, syntax) in [
-            ("server --password-file /run/pw --tls-key {files}/k.pem --auth --port 1", Syntax::Config),
-            ("AUTH_MODE=read MYSQL_ALLOW_EMPTY_PASSWORD=1 initdb --auth=trust", Syntax::Config),
-            ("redis-cli -a $PASSWORD; psql password=${PW} http://{address}:2379/a@b", Syntax::Config),
-            (r#"{"key": "{key:base64}", "token": 7}"#, Syntax::Config),
-            ("password = args.password\nif token == other: key = request[\"key\"]", Syntax::Code),
-            ("password authentication failed; stale token: 41, é=\"", Syntax::Prose),
-        ] {
-            assert_eq!(values(text, syntax), [""; 0], "{text}");
-        }
-    }
-}
+mod tests;

@@ -1,13 +1,15 @@
-//! Collects the credentials of a scenario and of the files that it refers to.
+//! Collects the credentials of a scenario, of the files that it refers to, and of its surroundings.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_yaml::Value;
 
-use crate::detect::{self, CredentialMatch, Hint};
+use crate::detect::{self, CredentialMatch, Hint, Syntax};
 use crate::files::{self, Files, Reach};
-use crate::secrets::{self, Secrets};
+use crate::secrets::{self, Secret, Secrets, token};
+use crate::stored::{self, References};
+use crate::variable_file;
 
 /// A file that would raise the number of credentials above this is left out: each needs a variable at replay.
 const MAX_CREDENTIALS: usize = 200;
@@ -30,7 +32,14 @@ impl Inventory {
             credentials.extend(found.into_iter().map(|found| (texts.len(), found)));
             texts.push(text.clone());
         });
-        let mut secrets = Secrets::default();
+        let mut secrets = Secrets::for_scenario(&scenario);
+        let directory = stored::directory(&scenario);
+        if let Some(directory) = &directory {
+            for (name, value) in References::of(&scenario).read(directory) {
+                // A missing secret keeps its name, so that a bundle still asks for it.
+                secrets.push(Secret::named(name.clone(), value.unwrap_or_else(|_| token(name))));
+            }
+        }
         // A value that is also in an environment variable is named after that variable.
         credentials.sort_by_key(|(_, found)| !found.is_variable);
         for (index, found) in &credentials {
@@ -49,6 +58,10 @@ impl Inventory {
         }
         let mut inventory = Inventory { here, files, secret_files: compose_secret_files(&scenario), secrets };
         inventory.search_files();
+        if let Some(directory) = &directory {
+            inventory.add_unpacked(directory);
+        }
+        inventory.secrets.add_parts();
         let contents = inventory.files.packed.values().filter_map(files::Input::text);
         inventory.secrets.add_encoded(&texts.iter().map(String::as_str).chain(contents).collect::<Vec<_>>());
         inventory
@@ -73,16 +86,19 @@ impl Inventory {
         }
     }
 
-    /// The credentials in files that programs can read, even if no bundle would hold those files.
-    pub(crate) fn unpacked_values(&self) -> Vec<String> {
-        let mut values = Vec::new();
-        for text in self.secret_files.iter().filter_map(|path| files::small_text(path)) {
-            values.push(text.trim_end().to_owned());
+    /// Adds the credentials that programs can read, even if no bundle would hold their files.
+    fn add_unpacked(&mut self, directory: &Path) {
+        for path in &self.secret_files {
+            let Some(text) = files::small_text(path) else { continue };
+            for found in in_file(path, &text, true) {
+                self.secrets.add_as(&text, &found, "the Compose secrets", true);
+            }
         }
-        for text in self.files.variable_files() {
-            values.extend(detect::in_variable_file(&text).into_iter().map(String::from));
+        self.secrets.add_ambient(directory);
+        // A mounted folder may lie outside the project.
+        for (name, value) in self.files.variable_files().iter().flat_map(|text| variable_file::parse(text)) {
+            self.secrets.add_variable(&name, &value, ".env", 0);
         }
-        values
     }
 }
 
@@ -94,7 +110,8 @@ pub(crate) fn in_file(path: &Path, text: &str, is_secret: bool) -> Vec<Credentia
     if is_secret && !content.is_empty() || is_one_word && detect::hint(&name).is_some() {
         return vec![CredentialMatch::new(0..content.len(), &name)];
     }
-    detect::in_text(text, files::syntax(path))
+    let is_lock_file = name.split(['.', '-']).any(|part| matches!(part, "lock" | "lockfile" | "shrinkwrap" | "sum"));
+    detect::in_text(text, if is_lock_file { Syntax::Dependencies } else { files::syntax(path) })
 }
 
 /// The files behind the `secrets` of a Compose project.

@@ -1,9 +1,11 @@
-//! Finds the credentials in a scenario and its files, and masks them.
+//! Finds the secrets of a scenario, masks them in outputs, and replaces them with references in stored scenarios.
 //!
-//! 1. `files` finds the files that a scenario refers to, and `detect` the credentials in a text.
-//! 2. `inventory` collects them as `secrets`, and `occurrences` finds their values again, in any spelling.
-//! 3. A [`PortableScenario`] is masked reversibly, because a bundle must run again.
-//! 4. A [`Mask`] is applied to everything that is only read: results, reports, traces and the records in a bundle.
+//! 1. `files` finds the files that a scenario refers to, `project` the `.env` files around it, and `detect` the
+//!    credentials in a text.
+//! 2. `inventory` collects them in one list of `secrets`, and `occurrences` finds their values again, in any spelling.
+//! 3. A [`StoredScenario`] names the `source` of each secret in place of its value. `run` passes the values to a run.
+//! 4. A [`PortableScenario`] is masked reversibly, because a bundle must run on another machine.
+//! 5. A [`Mask`] is applied to everything that is only read: results, reports, traces and the records in a bundle.
 
 mod detect;
 pub mod files;
@@ -11,8 +13,14 @@ mod inventory;
 mod mask;
 mod occurrences;
 pub mod portable;
+mod project;
+pub mod run;
 pub mod secrets;
+mod source;
+pub mod stored;
+pub mod variable_file;
 
 pub use detect::{is_secret_variable, shows_credential};
-pub use mask::{HostDetails, Mask};
+pub use mask::{HostDetails, Mask, blank};
 pub use portable::PortableScenario;
+pub use stored::StoredScenario;

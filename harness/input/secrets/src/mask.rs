@@ -1,13 +1,16 @@
 //! Masks the records of a run: history, results, logs and report. JSON and HTML are masked only inside their strings and
 //! text nodes, so they stay well-formed and the history keeps its verdict.
 
+use std::path::Path;
+
 use serde_yaml::Value;
 
 use crate::detect::{self, Syntax};
 use crate::files::Reach;
 use crate::inventory::Inventory;
-use crate::occurrences::{Finder, as_signature, is_distinctive, spellings, stands_alone};
+use crate::occurrences::{Finder, is_distinctive};
 use crate::secrets::{self, Secrets, splice, token};
+use crate::stored;
 
 /// The replacement of a credential that no variable of a bundle stands for.
 const HIDDEN: &str = "***";
@@ -30,14 +33,22 @@ pub struct HostDetails {
 impl HostDetails {
     pub fn current() -> HostDetails {
         let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let variables =
-            std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         HostDetails {
             directory: std::env::current_dir().unwrap_or_default().display().to_string(),
             home: std::env::home_dir().unwrap_or_default().display().to_string(),
             name: name.trim().to_owned(),
-            variables: variables.collect(),
+            variables: HostDetails::variables(),
         }
+    }
+
+    /// The environment of this process, ordered by name.
+    pub(crate) fn variables() -> Vec<(String, String)> {
+        let as_text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
+            name.into_string().ok().zip(value.into_string().ok())
+        };
+        let mut variables: Vec<_> = std::env::vars_os().filter_map(as_text).collect();
+        variables.sort();
+        variables
     }
 }
 
@@ -46,6 +57,8 @@ pub struct Mask {
     finder: Finder,
     /// The replacement of each value of `finder`.
     replacements: Vec<String>,
+    /// The variable that stands for each secret among those values. The secrets come first.
+    variables: Vec<String>,
     /// Whether unknown credentials are masked too, such as the `x` of `password=x`.
     by_position: bool,
     /// Descriptions of the masked values, shown to the user.
@@ -53,62 +66,91 @@ pub struct Mask {
 }
 
 impl Mask {
-    /// The mask for the results and reports of a resolved scenario. It changes nothing unless the target has programs.
+    /// The mask for the results and reports of a resolved or stored scenario. It changes nothing unless the scenario has
+    /// programs.
     pub fn for_scenario(yaml: &str) -> Mask {
+        Mask::with_records(yaml, None)
+    }
+
+    /// Like [`Mask::for_scenario`], with the secrets that the run in `directory` has recorded.
+    pub fn for_run(yaml: &str, directory: &Path) -> Mask {
+        Mask::with_records(yaml, Some(directory))
+    }
+
+    fn with_records(yaml: &str, run: Option<&Path>) -> Mask {
         let scenario: Value = duress_yaml::from_str(yaml).unwrap_or_default();
-        if scenario["target"]["here"].is_null() {
-            let finder = Finder::new(Vec::new());
-            return Mask { finder, replacements: Vec::new(), by_position: false, descriptions: Vec::new() };
+        if stored::directory(&scenario).is_none() {
+            return Mask { by_position: false, ..Mask::new(&[], &HostDetails::default()) };
         }
-        let machine = HostDetails { variables: HostDetails::current().variables, ..HostDetails::default() };
-        Mask::new(scenario, &Secrets::default(), &machine)
+        let mut recorded = Secrets::for_scenario(&scenario);
+        if let Some(directory) = run {
+            recorded.add_recorded(directory);
+        }
+        Mask::new(&[&recorded, &Inventory::new(scenario, Reach::SmallFolders, &[]).secrets], &HostDetails::default())
+    }
+
+    /// The mask for a command that has no scenario yet: for its `arguments`, and for the current directory.
+    pub fn for_command(arguments: &[String]) -> Mask {
+        let mut secrets = Secrets::in_arguments(arguments);
+        if let Ok(here) = std::env::current_dir() {
+            secrets.add_ambient(&here);
+        }
+        Mask::new(&[&secrets], &HostDetails::default())
     }
 
     /// The mask for the records in a bundle, which has the credentials `packed`.
     pub fn for_bundle(yaml: &str, packed: &Secrets, machine: &HostDetails) -> Mask {
-        Mask::new(duress_yaml::from_str(yaml).unwrap_or_default(), packed, machine)
+        let mut secrets =
+            Inventory::new(duress_yaml::from_str(yaml).unwrap_or_default(), Reach::SmallFolders, &[]).secrets;
+        for (name, value) in &machine.variables {
+            secrets.add_variable(name, value, "the environment", secrets::MIN_AMBIENT_BYTES);
+        }
+        let mut mask = Mask::new(&[packed, &secrets], machine);
+        let own = packed.iter().filter(|secret| !secret.is_ambient);
+        mask.descriptions
+            .splice(0..0, own.map(|secret| format!("the value of {} ({})", secret.variable, secret.origin)));
+        mask
     }
 
-    fn new(scenario: Value, packed: &Secrets, machine: &HostDetails) -> Mask {
-        let names = public_names(&scenario);
-        let inventory = Inventory::new(scenario, Reach::SmallFolders, &[]);
-        // The first replacement of a value wins.
-        let mut credentials: Vec<(String, String)> = Vec::new();
-        for secret in packed.iter().chain(inventory.secrets.iter()) {
-            credentials.push((secret.value.clone(), token(&secret.variable)));
+    /// The first of the `lists` that has a value names it.
+    fn new(lists: &[&Secrets], machine: &HostDetails) -> Mask {
+        let mut values = Vec::new();
+        let mut replacements = Vec::new();
+        let mut variables = Vec::new();
+        // The value of a missing secret is its token.
+        for secret in
+            lists.iter().flat_map(|list| list.distinctive()).filter(|secret| !secret.value.contains(detect::MARK))
+        {
+            values.push(secret.value.as_str());
+            replacements.push(if secret.is_ambient { HIDDEN.into() } else { token(&secret.variable) });
+            variables.push(secret.variable.clone());
         }
-        for value in inventory.unpacked_values() {
-            credentials.push((value, HIDDEN.into()));
-        }
-        for (name, value) in &machine.variables {
-            if let Some(found) = detect::in_value(name, value).filter(|found| found.range.len() >= 8) {
-                credentials.push((value[found.range].into(), HIDDEN.into()));
-            }
-        }
-
-        let mut pairs = Vec::new();
-        for (value, replacement) in credentials {
-            for spelling in spellings(&value).into_iter().chain(as_signature(&value)) {
-                let mut places = names.match_indices(&spelling).map(|(at, _)| at..at + spelling.len());
-                if !places.any(|place| stands_alone(names.as_bytes(), &place)) {
-                    pairs.push((spelling.clone(), replacement.clone()));
-                }
-            }
-        }
-        let mut descriptions: Vec<String> =
-            packed.iter().map(|secret| format!("the value of {} ({})", secret.variable, secret.origin)).collect();
+        let mut descriptions = Vec::new();
         for (value, replacement, description) in [
             (&machine.directory, ".", "the current directory (now .)"),
             (&machine.home, "~", "the home directory (now ~)"),
             (&machine.name, "this-machine", "the host name"),
         ] {
             if is_distinctive(value) {
-                pairs.extend(spellings(value).into_iter().map(|spelling| (spelling, replacement.into())));
+                values.push(value);
+                replacements.push(replacement.into());
                 descriptions.push(description.into());
             }
         }
-        let (values, replacements) = pairs.into_iter().unzip();
-        Mask { finder: Finder::new(values), replacements, by_position: true, descriptions }
+        Mask { finder: Finder::new(values.into_iter()), replacements, variables, by_position: true, descriptions }
+    }
+
+    /// A shell command that takes each secret from a variable, and fails if that is not set. Its words have no quotes
+    /// other than single ones.
+    pub fn command(&self, command: &str) -> String {
+        let mut edits = Vec::new();
+        for (range, index) in self.finder.find_whole(command) {
+            let Some(variable) = self.variables.get(index) else { continue };
+            let is_quoted = command[..range.start].replace("'\\''", "").matches('\'').count() % 2 == 1;
+            let quote = if is_quoted { "'" } else { "" };
+            edits.push((range, format!("{quote}\"${{{variable}:?}}\"{quote}")));
+        }
+        splice(command, edits).0
     }
 
     /// Masks free text, and counts the replacements.
@@ -246,14 +288,19 @@ impl Mask {
     }
 }
 
-/// The names that every report shows. A password such as the project's own name is masked only by its position, because
-/// masking it in paths and commands would break them, and would give it away.
-fn public_names(scenario: &Value) -> String {
-    let target = &scenario["target"];
-    let project: Value = duress_yaml::from_str(target["file"].as_str().unwrap_or_default()).unwrap_or_default();
-    let groups = [&project["services"], &target["groups"]].into_iter().filter_map(Value::as_mapping);
-    let names = groups.flat_map(|group| group.keys()).chain([&scenario["name"], &target["here"]]);
-    names.filter_map(Value::as_str).collect::<Vec<_>>().join(" ")
+/// A user's file with a star for each character of its credentials, so that an error can point into it.
+pub fn blank(text: &str) -> String {
+    let mut secrets = Secrets::default();
+    let found = detect::in_text(text, Syntax::Config);
+    found.iter().for_each(|one| secrets.add(text, one, ""));
+    if let Ok(mut scenario) = duress_yaml::from_str::<Value>(text) {
+        secrets::visit(&mut scenario, &mut |text, found| found.iter().for_each(|one| secrets.add(text, one, "")));
+    }
+    let mut edits = secrets.edits(text, &[]);
+    for (range, stars) in &mut edits {
+        *stars = text[range.clone()].chars().map(|c| if c == '\n' { c } else { '*' }).collect();
+    }
+    splice(text, edits).0
 }
 
 /// The index after the closing quote of the JSON string that opens at `start`.

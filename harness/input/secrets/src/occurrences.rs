@@ -1,9 +1,11 @@
-//! Finds known values in a text, also where a URL encodes them or a message has cut them short.
+//! Finds known values in a text, also where they are encoded or a message has cut them short.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use aho_corasick::AhoCorasick;
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode_str;
 
 /// Default passwords, and words of histories and reports. They mean something else nearly everywhere they occur.
@@ -12,23 +14,35 @@ const COMMON: &str = "admin append async data default duress enqueue dequeue etc
     register replica root secret server test token true unknown user valid write";
 /// A value of this length does not occur by coincidence, and neither does this much of a longer one.
 const UNMISTAKABLE_BYTES: usize = 10;
+/// This much of a value is recognized next to the mark of a cut.
+const MIN_CUT_BYTES: usize = 3;
+/// This many characters of Base64, which stand for five bytes, do not occur by coincidence.
+const MIN_BASE64_CHARS: usize = 6;
+/// The marks of a cut.
+const ELLIPSES: [&str; 2] = ["…", "..."];
 
 /// Whether an occurrence of `value` in arbitrary text is likely to be that value, and not a coincidence.
 pub(crate) fn is_distinctive(value: &str) -> bool {
     let min_length = if value.bytes().all(|byte| byte.is_ascii_digit()) { 6 } else { 4 };
-    value.len() >= min_length && !COMMON.split_whitespace().any(|word| word.eq_ignore_ascii_case(value))
+    value.len() >= min_length && !is_common(value)
+}
+
+fn is_common(value: &str) -> bool {
+    COMMON.split_whitespace().any(|word| word.eq_ignore_ascii_case(value))
 }
 
 /// Whether `text[range]` counts as an occurrence. A short value does only as a word, or directly after a flag such as `-p`.
 pub(crate) fn stands_alone(text: &[u8], range: &Range<usize>) -> bool {
     let is_word = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let before = &text[..range.start];
-    let starts_word = !is_word(before.last()) || matches!(before, [b'-', _] | [.., b' ' | b'"' | b'\'', b'-', _]);
+    let follows_escape = matches!(before, [.., b'\\', b'n' | b'r' | b't']);
+    let follows_flag = matches!(before, [b'-', _] | [.., b' ' | b'"' | b'\'', b'-', _]);
+    let starts_word = !is_word(before.last()) || follows_escape || follows_flag;
     range.len() >= UNMISTAKABLE_BYTES || starts_word && !is_word(text.get(range.end))
 }
 
 /// The ways in which programs and printed commands spell a value.
-pub(crate) fn spellings(value: &str) -> BTreeSet<String> {
+fn spellings(value: &str) -> BTreeSet<String> {
     let json = serde_json::Value::from(value).to_string();
     let mut all = BTreeSet::from([
         value.to_owned(),
@@ -45,57 +59,151 @@ pub(crate) fn spellings(value: &str) -> BTreeSet<String> {
     all
 }
 
+/// The characters that depend only on `value` when it is encoded as part of a longer text, such as `user:password`.
+/// They differ for the three positions that its first byte can have in a group.
+fn base64_spellings(value: &str) -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    for offset in 0..3 {
+        let bytes = [&[0; 2][..offset], value.as_bytes()].concat();
+        let own = (offset * 8).div_ceil(6)..bytes.len() * 8 / 6;
+        if own.len() >= MIN_BASE64_CHARS {
+            all.extend(
+                [STANDARD_NO_PAD, URL_SAFE_NO_PAD].map(|alphabet| alphabet.encode(&bytes)[own.clone()].to_owned()),
+            );
+        }
+    }
+    all
+}
+
 /// The part of a value that the signature of a finding would keep, unless that is too little to recognize.
-pub(crate) fn as_signature(value: &str) -> Option<String> {
+fn as_signature(value: &str) -> Option<String> {
     let words = value.split(|c: char| !c.is_alphanumeric());
     let kept: Vec<&str> = words.filter(|word| word.len() > 1 && !word.contains(char::is_numeric)).collect();
     Some(kept.join(" ")).filter(|signature| signature.len() >= UNMISTAKABLE_BYTES)
 }
 
+/// One spelling of a value.
+struct Needle {
+    text: String,
+    /// The index of the value.
+    index: usize,
+    is_base64: bool,
+}
+
 /// Searches for many values at once.
 pub(crate) struct Finder {
-    values: Vec<String>,
-    /// Finds the first [`UNMISTAKABLE_BYTES`] of each value.
+    needles: Vec<Needle>,
+    /// Finds the first [`UNMISTAKABLE_BYTES`] of each needle.
     starts: AhoCorasick,
 }
 
 impl Finder {
-    pub(crate) fn new(values: Vec<String>) -> Finder {
-        let starts = values.iter().map(|value| &value.as_bytes()[..value.len().min(UNMISTAKABLE_BYTES)]);
+    /// A search for those `values` that are distinctive.
+    pub(crate) fn new<'a>(values: impl Iterator<Item = &'a str>) -> Finder {
+        let mut needles = Vec::new();
+        for (index, value) in values.enumerate().filter(|(_, value)| is_distinctive(value)) {
+            let mut plain = spellings(value);
+            plain.extend(as_signature(value));
+            needles.extend(plain.into_iter().map(|text| Needle { text, index, is_base64: false }));
+            needles.extend(base64_spellings(value).into_iter().map(|text| Needle { text, index, is_base64: true }));
+        }
+        let starts = needles.iter().map(|needle| &needle.text.as_bytes()[..needle.text.len().min(UNMISTAKABLE_BYTES)]);
         let starts = AhoCorasick::new(starts).expect("bounded inputs have far fewer than 2^31 bytes of values");
-        Finder { values, starts }
+        Finder { needles, starts }
     }
 
-    /// The place of each occurrence, and the index of its value. Places may overlap.
+    /// The place of each whole or partial occurrence, and the index of its value. Places may overlap.
     pub(crate) fn find(&self, text: &str) -> Vec<(Range<usize>, usize)> {
-        let mut found = self.find_literal(text.as_bytes());
-        if text.contains('%') {
-            let (decoded, offsets) = percent_decoded(text.as_bytes());
-            for (range, index) in self.find_literal(&decoded) {
-                found.push((offsets[range.start]..offsets[range.end], index));
+        let mut found = self.find_encoded(text, true);
+        if !self.needles.is_empty() {
+            for (at, mark) in ELLIPSES.iter().flat_map(|mark| text.match_indices(mark)) {
+                found.extend(self.next_to_cut(text.as_bytes(), at..at + mark.len()));
             }
         }
         found.retain(|(range, _)| text.get(range.clone()).is_some());
         found
     }
 
-    fn find_literal(&self, text: &[u8]) -> Vec<(Range<usize>, usize)> {
-        let mut found = Vec::new();
-        for hit in self.starts.find_overlapping_iter(text) {
-            let index = hit.pattern().as_usize();
-            let value = self.values[index].as_bytes();
-            let length = value.iter().zip(&text[hit.start()..]).take_while(|(one, other)| one == other).count();
-            let range = hit.start()..hit.start() + length;
-            let rest = &text[range.end..];
-            let is_cut = rest.is_empty() || ["\n", "…", "..."].iter().any(|mark| rest.starts_with(mark.as_bytes()));
-            // The start of a path is another path.
-            let is_enough = length == value.len() || is_cut && !value.starts_with(b"/");
-            if is_enough && stands_alone(text, &range) {
-                found.push((range, index));
+    /// Like [`Finder::find`], without the values that are cut short.
+    pub(crate) fn find_whole(&self, text: &str) -> Vec<(Range<usize>, usize)> {
+        let mut found = self.find_encoded(text, false);
+        found.retain(|(range, _)| text.get(range.clone()).is_some());
+        found
+    }
+
+    fn find_encoded(&self, text: &str, accepts_cut: bool) -> Vec<(Range<usize>, usize)> {
+        let mut found = self.find_literal(text.as_bytes(), accepts_cut);
+        if !self.needles.is_empty() && text.contains('%') {
+            let (decoded, offsets) = percent_decoded(text.as_bytes());
+            for (range, index) in self.find_literal(&decoded, accepts_cut) {
+                found.push((offsets[range.start]..offsets[range.end], index));
             }
         }
         found
     }
+
+    fn find_literal(&self, text: &[u8], accepts_cut: bool) -> Vec<(Range<usize>, usize)> {
+        let mut found = Vec::new();
+        for hit in self.starts.find_overlapping_iter(text) {
+            let needle = &self.needles[hit.pattern().as_usize()];
+            let value = needle.text.as_bytes();
+            let length = value.iter().zip(&text[hit.start()..]).take_while(|(one, other)| one == other).count();
+            let range = hit.start()..hit.start() + length;
+            if length < value.len() && !(accepts_cut && is_cut(value, length, &text[range.end..])) {
+                continue;
+            }
+            if needle.is_base64 {
+                found.push((with_edges(text, range), needle.index));
+            } else if stands_alone(text, &range) {
+                found.push((range, needle.index));
+            }
+        }
+        found
+    }
+
+    /// The starts of values before the `mark` of a cut, and their ends after it.
+    fn next_to_cut(&self, text: &[u8], mark: Range<usize>) -> Vec<(Range<usize>, usize)> {
+        let mut found = Vec::new();
+        for Needle { text: value, index, is_base64 } in &self.needles {
+            let value = value.as_bytes();
+            // The start of a path is another path.
+            if value.starts_with(b"/") {
+                continue;
+            }
+            // Longer starts are found without a mark.
+            let mut lengths = (MIN_CUT_BYTES..value.len().min(UNMISTAKABLE_BYTES)).rev();
+            let start = lengths.find(|length| text[..mark.start].ends_with(&value[..*length]));
+            let mut lengths = (MIN_CUT_BYTES..value.len()).rev();
+            let end = lengths.find(|length| text[mark.end..].starts_with(&value[value.len() - length..]));
+            let start = start.map(|length| mark.start - length..mark.start);
+            for range in start.into_iter().chain(end.map(|length| mark.end..mark.end + length)) {
+                let is_part = if *is_base64 { range.len() >= MIN_BASE64_CHARS } else { stands_alone(text, &range) };
+                if is_part && !is_common(&String::from_utf8_lossy(&text[range.clone()])) {
+                    found.push((range, *index));
+                }
+            }
+        }
+        found
+    }
+}
+
+/// Whether the first `length` bytes of `value`, followed by `rest`, are that value cut short and not another word.
+fn is_cut(value: &[u8], length: usize, rest: &[u8]) -> bool {
+    let is_marked =
+        rest.is_empty() || rest[0] == b'\n' || ELLIPSES.iter().any(|mark| rest.starts_with(mark.as_bytes()));
+    // `production` is a word of its own, although `production-db-7` starts with it.
+    let is_word = value[..length].iter().all(u8::is_ascii_lowercase) && !value[length].is_ascii_lowercase();
+    // The start of a path is another path.
+    !value.starts_with(b"/") && (is_marked || !rest[0].is_ascii_alphanumeric() && !is_word)
+}
+
+/// Extends a range of Base64 by the characters that have some bits of the value, and by the padding.
+fn with_edges(text: &[u8], mut range: Range<usize>) -> Range<usize> {
+    let is_digit = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/-_".contains(byte);
+    range.start -= usize::from(text[..range.start].last().is_some_and(is_digit));
+    range.end += usize::from(text.get(range.end).is_some_and(is_digit));
+    range.end += text[range.end..].iter().take(2).take_while(|byte| **byte == b'=').count();
+    range
 }
 
 /// A text without its `%XX` escapes, and the original offset of each byte and of the end. Encoders differ in the
@@ -122,7 +230,7 @@ mod tests {
 
     #[test]
     fn values_are_found_in_every_encoding_and_when_cut_short() {
-        let finder = Finder::new(["p@ss/wörd 1", "heron"].into_iter().flat_map(spellings).collect());
+        let finder = Finder::new(["p@ss/wörd 1", "heron", "production-db-7", "sk7Qw2Lm9Xc4Vb8N"].into_iter());
         for (text, expected) in [
             ("é?x=p%40ss%2Fw%C3%B6rd%201&y", Some("p%40ss%2Fw%C3%B6rd%201")),
             ("p%40ss/w%c3%b6rd+1", Some("p%40ss/w%c3%b6rd+1")),
@@ -131,8 +239,26 @@ mod tests {
             ("sqlcmd -Pheron", Some("heron")),
             ("me%3Aheron%40db", Some("heron")),
             ("100% herons %", None),
+            ("bad key 'sk7Qw2Lm9Xc4' in line 3", Some("sk7Qw2Lm9Xc4")),
+            ("bad key sk7Q…`", Some("sk7Q")),
+            ("…4Vb8N was refused", Some("4Vb8N")),
+            ("in production, task7Q...", None),
+            ("Basic YXBwOmhlcm9u", Some("mhlcm9u")),
         ] {
             assert_eq!(finder.find(text).first().map(|(range, _)| &text[range.clone()]), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn base64_is_found_at_every_offset_and_in_both_alphabets() {
+        let value = "w@lrus?>~tusk";
+        let finder = Finder::new([value].into_iter());
+        for before in ["", "a", "me", "me:"] {
+            for alphabet in [STANDARD_NO_PAD, URL_SAFE_NO_PAD] {
+                let text = alphabet.encode(format!("{before}{value}"));
+                let (range, _) = finder.find(&text).remove(0);
+                assert_eq!(range, before.len() * 8 / 6..text.len(), "{text}");
+            }
         }
     }
 }

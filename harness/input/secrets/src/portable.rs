@@ -41,6 +41,8 @@ impl PortableScenario {
         let reach = if pack_files { Reach::Everything } else { Reach::Nothing };
         let Inventory { here, mut files, secret_files, secrets } = Inventory::new(scenario.clone(), reach, loaded);
         let here = here.as_deref();
+        // The recipient supplies the secrets, whatever their sources were.
+        scenario.as_mapping_mut().map(|sections| sections.shift_remove(crate::stored::KEY));
         let find = |path: &Path, text: &str| in_file(path, text, secret_files.contains(path));
         withhold_unmaskable(&mut files, &secrets);
         for directory in layered_directories(&scenario) {

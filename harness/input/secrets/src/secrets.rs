@@ -1,16 +1,21 @@
-//! The credentials of a scenario and its files, and the environment variables that stand for them.
+//! The list of secrets that every output uses, and the environment variables that stand for them.
 //!
 //! A credential is replaced by a token such as `__MASKED_DB_PASSWORD__`, which needs no quoting in YAML, JSON, URLs or a
 //! shell. `replay` puts the value of the variable `DB_PASSWORD` in its place.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::path::Path;
 
+use base64::Engine;
+use serde::{Deserialize, Serialize};
 use serde_yaml::Value;
 
 use crate::detect;
 use crate::detect::{CredentialMatch, Hint, MARK, Syntax};
-use crate::occurrences::{Finder, is_distinctive, spellings, stands_alone};
+use crate::mask::HostDetails;
+use crate::occurrences::{Finder, is_distinctive, stands_alone};
+use crate::project::ProjectFiles;
 
 /// The key under which a loaded Compose project lists its secret variables, each as `{NAME: value}`.
 pub const SECRET_VARIABLES: &str = "x-secret-variables";
@@ -33,26 +38,85 @@ pub fn splice(text: &str, mut edits: Vec<(Range<usize>, String)>) -> (String, us
     (result + &text[done..], count)
 }
 
+/// The limit on the secrets of the environment and of `.env` files.
+const MAX_AMBIENT: usize = 1_000;
+/// A shorter value of the environment or of a cookie is more likely to be a setting.
+pub(crate) const MIN_AMBIENT_BYTES: usize = 6;
+
 /// One credential.
+#[derive(Clone, Deserialize, Serialize)]
 pub struct Secret {
     pub(crate) value: String,
     /// The variable that supplies it to `replay`.
     pub variable: String,
     /// The credential's location, such as `--requirepass in scenario.yaml`.
     pub origin: String,
+    /// Whether programs can read it although neither the scenario nor its files have it, as in the environment.
+    pub is_ambient: bool,
+}
+
+impl Secret {
+    /// A secret that a stored scenario refers to.
+    pub(crate) fn named(variable: String, value: String) -> Secret {
+        Secret { value, origin: format!("{variable} in scenario.yaml"), variable, is_ambient: false }
+    }
 }
 
 /// All credentials of a run, each value once.
 #[derive(Default)]
-pub struct Secrets(Vec<Secret>);
+pub struct Secrets {
+    list: Vec<Secret>,
+    /// The names that every report shows. A password such as the project's own name is masked only by its position,
+    /// because masking it in paths and commands would break them, and would give it away.
+    public_names: String,
+}
 
 impl Secrets {
+    /// An empty list for a scenario.
+    pub(crate) fn for_scenario(scenario: &Value) -> Secrets {
+        let target = &scenario["target"];
+        let project: Value = duress_yaml::from_str(target["file"].as_str().unwrap_or_default()).unwrap_or_default();
+        let groups = [&project["services"], &project["volumes"], &project["networks"], &target["groups"]];
+        let names = groups.into_iter().filter_map(Value::as_mapping).flat_map(|group| group.keys());
+        let names = names.chain([&scenario["name"], &project["name"], &target["here"]]).filter_map(Value::as_str);
+        Secrets { list: Vec::new(), public_names: names.collect::<Vec<_>>().join(" ") }
+    }
+
+    /// The secrets among the arguments of a command.
+    pub fn in_arguments(arguments: &[String]) -> Secrets {
+        let mut secrets = Secrets::default();
+        visit_value(&mut arguments.into(), &mut Vec::new(), &mut |text, found| {
+            found.iter().for_each(|one| secrets.add(text, one, "the command line"));
+        });
+        secrets
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Secret> {
-        self.0.iter()
+        self.list.iter()
+    }
+
+    /// The secrets that are masked wherever they occur. The others are masked only after a name such as `password`.
+    pub fn distinctive(&self) -> impl Iterator<Item = &Secret> {
+        self.iter().filter(|secret| self.is_masked_everywhere(&secret.value))
+    }
+
+    fn is_masked_everywhere(&self, value: &str) -> bool {
+        let mut places = self.public_names.match_indices(value).map(|(at, _)| at..at + value.len());
+        is_distinctive(value) && !places.any(|place| stands_alone(self.public_names.as_bytes(), &place))
+    }
+
+    pub(crate) fn push(&mut self, secret: Secret) {
+        if self.iter().all(|known| known.value != secret.value) {
+            self.list.push(secret);
+        }
     }
 
     /// Records the credential `found` in `text`, a part of `file`.
     pub(crate) fn add(&mut self, text: &str, found: &CredentialMatch, file: &str) {
+        self.add_as(text, found, file, false);
+    }
+
+    pub(crate) fn add_as(&mut self, text: &str, found: &CredentialMatch, file: &str, is_ambient: bool) {
         let value = &text[found.range.clone()];
         if self.iter().any(|secret| secret.value == value) {
             return;
@@ -66,16 +130,63 @@ impl Secrets {
         let numbered = (2..=taken.len() + 1).map(|number| format!("{base}_{number}"));
         let variable = std::iter::once(base.clone()).chain(numbered).find(|name| !taken.contains(name.as_str()));
         let origin = format!("{} in {file}", found.name);
-        self.0.push(Secret { value: value.to_owned(), variable: variable.unwrap_or(base), origin });
+        self.list.push(Secret { value: value.to_owned(), variable: variable.unwrap_or(base), origin, is_ambient });
     }
 
-    /// Records the places in `texts` where a URL encodes a known credential. `replay` needs each spelling as it is.
+    /// Adds the secrets that any program in the directory `here` can read: those of the environment, and of the `.env`
+    /// files at any depth.
+    pub fn add_ambient(&mut self, here: &Path) {
+        for (name, value) in HostDetails::variables() {
+            self.add_variable(&name, &value, "the environment", MIN_AMBIENT_BYTES);
+        }
+        for file in &ProjectFiles::around(here).variable_files {
+            let place = file.path.strip_prefix(here).unwrap_or(".env".as_ref()).display().to_string();
+            file.variables.iter().for_each(|(name, value)| self.add_variable(name, value, &place, 0));
+        }
+    }
+
+    pub(crate) fn add_variable(&mut self, name: &str, value: &str, place: &str, min_bytes: usize) {
+        for found in detect::in_assignment(name, value) {
+            let secret = &value[found.range.clone()];
+            // A variable such as `GIT_ASKPASS` names a file.
+            let is_path = secret.starts_with('/') && Path::new(secret).exists();
+            if secret.len() >= min_bytes && is_distinctive(secret) && !is_path && self.list.len() < MAX_AMBIENT {
+                self.add_as(value, &found, place, true);
+            }
+        }
+    }
+
+    /// Adds the parts of the secrets that a program may show alone: the value of each cookie, and the password in the
+    /// Base64 of HTTP's Basic scheme.
+    pub(crate) fn add_parts(&mut self) {
+        for Secret { value, origin, .. } in self.list.clone() {
+            let mut parts = Vec::new();
+            if origin.to_ascii_lowercase().contains("cookie") {
+                let cookies = value.split(';').filter_map(|pair| pair.split_once('='));
+                parts.extend(cookies.map(|(_, cookie)| cookie.trim().to_owned()));
+            }
+            let decoded = base64::engine::general_purpose::STANDARD.decode(&value).ok();
+            let login = decoded.and_then(|bytes| String::from_utf8(bytes).ok());
+            parts.extend(
+                login.as_ref().and_then(|login| login.split_once(':')).map(|(_, password)| password.to_owned()),
+            );
+            for part in parts.iter().filter(|part| part.len() >= MIN_AMBIENT_BYTES) {
+                self.add_as(part, &CredentialMatch::new(0..part.len(), "part"), &origin, true);
+            }
+        }
+    }
+
+    /// Records the places in `texts` that encode a known credential, as a URL or Base64 does. `replay` needs each
+    /// spelling as it is.
     pub(crate) fn add_encoded(&mut self, texts: &[&str]) {
-        let finder = Finder::new(self.iter().flat_map(|secret| spellings(&secret.value)).collect());
-        for text in texts.iter().filter(|text| text.contains('%')) {
-            for (range, _) in finder.find(text) {
-                if text[range.clone()].contains('%') {
-                    self.add(text, &CredentialMatch::new(range, "encoded credential"), "a URL");
+        let values: Vec<String> = self.distinctive().map(|secret| secret.value.clone()).collect();
+        let finder = Finder::new(values.iter().map(String::as_str));
+        for text in texts {
+            for (range, index) in finder.find_whole(text) {
+                // The other spellings are quoted or shortened forms, in which `edits` finds the value or nothing.
+                let spelling = &text[range.clone()];
+                if spelling.contains('%') || !values[index].starts_with(spelling.get(..2).unwrap_or_default()) {
+                    self.add(text, &CredentialMatch::new(range, "encoded credential"), "scenario.yaml or a file");
                 }
             }
         }
@@ -88,8 +199,8 @@ impl Secrets {
             let at_positions =
                 found.iter().map(|found| found.range.clone()).filter(|at| text[at.clone()] == secret.value);
             let occurrences = text.match_indices(&secret.value).map(|(at, value)| at..at + value.len());
-            let elsewhere =
-                occurrences.filter(|range| is_distinctive(&secret.value) && stands_alone(text.as_bytes(), range));
+            let elsewhere = occurrences
+                .filter(|range| stands_alone(text.as_bytes(), range) && self.is_masked_everywhere(&secret.value));
             edits.extend(at_positions.chain(elsewhere).map(|range| (range, token(&secret.variable))));
         }
         edits
@@ -107,19 +218,24 @@ pub fn visit_strings(scenario: &mut Value, visitor: &mut dyn FnMut(&mut String))
 /// Visits every free-form string of a resolved scenario, including those of an embedded Compose project.
 pub(crate) fn visit(scenario: &mut Value, visitor: &mut Visitor<'_>) {
     for section in ["target", "log_patterns", "known_findings"] {
-        scenario.get_mut(section).into_iter().for_each(|value| visit_value(value, &mut vec![section.into()], visitor));
+        let Some(value) = scenario.get_mut(section) else { continue };
+        // A pattern such as `password=\S+` describes a credential and is none.
+        let mut visitor =
+            |text: &mut String, found| visitor(text, if section == "target" { found } else { Vec::new() });
+        visit_value(value, &mut vec![section.into()], &mut visitor);
     }
     for section in ["workload", "checkers", "faults"] {
         scenario.get_mut(section).into_iter().for_each(|value| visit_commands(value, visitor));
     }
 }
 
-/// Visits the arguments of generator programs, checker programs and inline actions.
+/// Visits the arguments and variables of tests, generator programs, checker programs and inline actions.
 fn visit_commands(value: &mut Value, visitor: &mut Visitor<'_>) {
     match value {
         Value::Sequence(items) => items.iter_mut().for_each(|item| visit_commands(item, visitor)),
         Value::Mapping(map) => map.iter_mut().for_each(|(key, value)| match key.as_str() {
-            Some("command" | "generator") => visit_value(value, &mut Vec::new(), visitor),
+            Some("command" | "audit_command" | "generator") => visit_value(value, &mut Vec::new(), visitor),
+            Some(name @ "environment") => visit_value(value, &mut vec![name.into()], visitor),
             _ => visit_commands(value, visitor),
         }),
         _ => {}
@@ -203,7 +319,7 @@ fn connection_password(text: &str) -> Option<Range<usize>> {
 }
 
 /// Visits a resolved Compose project, in which every `$` is doubled.
-fn visit_compose(text: &mut String, visitor: &mut Visitor<'_>) {
+pub(crate) fn visit_compose(text: &mut String, visitor: &mut Visitor<'_>) {
     let Some(mut project) = duress_yaml::from_str::<Value>(text).ok().filter(Value::is_mapping) else {
         let found = detect::in_text(text, Syntax::Config);
         return visitor(text, found);

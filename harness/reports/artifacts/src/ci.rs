@@ -35,7 +35,7 @@ pub fn summarize(
         summary: checked.with_excused_exits(worst.map_or_else(String::new, |report| report.summary.clone())),
         checks,
         counterexample: steps(checked),
-        replay: checked.mask.identifier(rerun_command),
+        replay: checked.mask.command(rerun_command),
         attachments: page.is_file().then(|| page.display().to_string()).into_iter().collect(),
         seconds: checked.history.end().seconds(),
     }

@@ -90,7 +90,7 @@ pub fn render_report(
         scenario: scenario.to_yaml(),
         ..HtmlReport::default()
     };
-    render(&page)
+    checked.mask.html(&page.html(), None).0
 }
 
 /// Renders a page, without the credentials of the scenario that it shows.

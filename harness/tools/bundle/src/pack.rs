@@ -1,5 +1,6 @@
 //! Assembles a bundle and writes it.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::io::{BufWriter, Write};
@@ -78,11 +79,15 @@ impl BundleSource {
         let has_programs = engine.target_of(&scenario)?.programs().is_some();
         let portable =
             has_programs.then(|| PortableScenario::new(&scenario.to_yaml(), include_files, loaded)).transpose();
-        let portable = portable.map_err(|e| Failure::infrastructure("cannot mask the scenario", e))?;
-        let no_secrets = Secrets::default();
-        let secrets = portable.as_ref().map_or(&no_secrets, |portable| &portable.secrets);
+        let mut portable = portable.map_err(|e| Failure::infrastructure("cannot mask the scenario", e))?;
+        let mut no_secrets = Secrets::default();
+        let secrets = portable.as_mut().map_or(&mut no_secrets, |portable| &mut portable.secrets);
+        let mut has_secrets = secrets.iter().any(|secret| !secret.is_ambient);
+        for run in recorded_runs(&parts) {
+            has_secrets |= secrets.add_recorded(run);
+        }
         let mask = Mask::for_bundle(&scenario.to_yaml(), secrets, &HostDetails::current());
-        if secrets.iter().next().is_some() && parts.extract_if(.., |part| part.name == RunDir::CAPTURE).count() > 0 {
+        if has_secrets && parts.extract_if(.., |part| part.name == RunDir::CAPTURE).count() > 0 {
             engine.warn(&format!(
                 "warning: {} is left out, because credentials in captured frames cannot be masked",
                 RunDir::CAPTURE
@@ -112,6 +117,17 @@ impl BundleSource {
         let contents = Contents { parts, portable, mask, simulated, command: recipient_command, manifest };
         Ok(Bundle { scenario, replay_command: command, contents, _standalone: standalone })
     }
+}
+
+/// The directories of the runs whose records are among the `parts`.
+fn recorded_runs(parts: &[Part]) -> BTreeSet<&Path> {
+    let mut runs = BTreeSet::new();
+    for part in parts {
+        if let PartSource::File(file, _) = &part.from {
+            runs.extend(file.ancestors().find(|directory| directory.join(RunDir::BACKEND).is_file()));
+        }
+    }
+    runs
 }
 
 /// The files by which a replay compares its run with the recorded one, and checks a fix.

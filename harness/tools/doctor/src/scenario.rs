@@ -78,9 +78,7 @@ fn run_trial(engine: &Engine, options: &Options<'_>, changes: &[String]) -> Resu
     let out = options.out;
     let backend = select_backend(engine, options)?;
     real::check(engine, backend, &scenario)?;
-    let failed = |e: std::io::Error| Failure::infrastructure(&format!("cannot write to {}", out.display()), e);
-    let directory = RunDir::create(engine, out, &format!("{}-doctor", scenario.name))?;
-    std::fs::write(directory.scenario(), scenario.to_yaml()).map_err(failed)?;
+    let directory = RunDir::with_scenario(engine, out, &format!("{}-doctor", scenario.name), &scenario)?;
     if backend.name() == SIM {
         program_sim::configure(&directory, &SimulationOptions { stops: true, ..SimulationOptions::default() })?;
     }

@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::{ErrorKind, Read, Seek};
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -30,15 +29,10 @@ pub fn make_interactive(scenario: &mut Scenario) {
     scenario.steps.clear();
 }
 
-/// Creates a cluster's run directory under `out`, and stores the scenario in it.
+/// Creates a cluster's run directory under `out`, and leaves the scenario in it for the daemon.
 pub fn create_run(engine: &Engine, scenario: &Scenario, out: &Path) -> Result<RunDir, Failure> {
-    let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
-    // Manual operations are private to this user. External programs are the exception: they may run as other users and
-    // keep their data in this directory.
-    if engine.target_of(scenario)?.programs().is_none() {
-        std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o700))
-            .map_err(|e| Failure::infrastructure("cannot make the run directory private", e))?;
-    }
+    let directory = RunDir::create(engine, out, &scenario.name)?;
+    directory.hand_over(&scenario.to_yaml())?;
     Ok(directory)
 }
 
@@ -100,7 +94,7 @@ pub fn run_cluster(
     mode: DaemonMode,
 ) -> Result<RunResults, Failure> {
     let quiet = mode != DaemonMode::Foreground { quiet: false };
-    let mut scenario = scenario::stored(engine, directory)?;
+    let mut scenario = scenario::with_secrets(engine, directory)?;
     // `duress up` has just stored the user's own scenario.
     duress_engine::assemble::allow_programs(&mut scenario);
     let cluster = registry_entry(engine, directory, name, std::process::id())?;

@@ -60,7 +60,7 @@ pub enum MismatchKind {
 fn directory(engine: &Engine, file: &Path, script: &Script, out: &Path, backend: &str) -> Result<RunDir, Failure> {
     let name = file.file_stem().unwrap_or_default().to_string_lossy();
     let directory = RunDir::create(engine, out, &format!("{name}-{backend}"))?;
-    files::write(&directory.scenario(), script.scenario.to_yaml().as_bytes())?;
+    directory.store_scenario(&script.scenario)?;
     Ok(directory)
 }
 

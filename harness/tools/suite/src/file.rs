@@ -106,7 +106,7 @@ impl Entry {
         let options = options.chain(self.set.iter().map(|one| ("--set", Some(one)))).chain([("--seed", seed.as_ref())]);
         let options: String =
             options.filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_word(value?)))).collect();
-        format!("{} run {}{options}", program::name(), shell_path(&self.scenario))
+        format!("{} run {}{}", program::name(), shell_path(&self.scenario), scenario.mask().command(&options))
     }
 
     /// The places from which the entry looks for the checkout of a repro. The checkout that holds the file comes first.

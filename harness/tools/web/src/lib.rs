@@ -1,8 +1,8 @@
 //! The web UI behind `duress serve`: search, compare, watch and repeat stored runs.
 //!
-//! Any client of the server can start runs, so it either listens on loopback or requires a token. Against cross-site
-//! requests, the `Host` header is checked, and mutating requests need a secret that only the server's own pages
-//! contain. Stored files are untrusted, so they are served from a sandboxed origin that cannot read that secret.
+//! A client of the server can read logs and start runs, so it needs the token in the printed link. Against cross-site
+//! requests, mutating requests also need a secret that only the server's own pages contain. Stored files are untrusted,
+//! so they are served from a sandboxed origin that cannot read that secret.
 
 mod access;
 mod actions;

@@ -24,7 +24,7 @@ use crate::{live, trends};
 pub struct Options {
     /// The folder of stored runs.
     pub directory: PathBuf,
-    /// The address to listen on. Any address other than loopback requires a token from clients.
+    /// The address to listen on.
     pub listen: SocketAddr,
     /// The retention limits, applied at startup and then hourly.
     pub limits: RetentionLimits,
@@ -32,17 +32,20 @@ pub struct Options {
     pub allow_programs: bool,
 }
 
-/// Serves until a termination signal arrives. `on_ready` receives the URL once the server is listening.
+/// Serves until a termination signal arrives. `on_ready` receives the URL, with its token, once the server is listening.
 pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Result<(), Failure> {
     let failed = |e| Failure::Usage(format!("cannot serve {}: {e}", options.directory.display()));
     let store = RunStore::open(&options.directory).map_err(failed)?;
-    let requires_token = !options.listen.ip().is_loopback();
+    let failure = |e| Failure::infrastructure(&format!("cannot listen on {}", options.listen), e);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;
+    let listener = runtime.block_on(tokio::net::TcpListener::bind(options.listen)).map_err(failure)?;
+    let address = listener.local_addr().map_err(failure)?;
     let secret = format!("{:016x}{:016x}", random()?, random()?);
     let state = Arc::new(ServerState {
         engine: engine.clone(),
         store: store.clone(),
         secret: secret.clone(),
-        requires_token,
+        port: address.port(),
         allow_programs: options.allow_programs,
     });
     let router = Router::new()
@@ -57,13 +60,8 @@ pub fn serve(engine: &Engine, options: &Options, on_ready: &dyn Fn(&str)) -> Res
         .route("/replay", post(replay))
         .layer(from_fn_with_state(state.clone(), authorize))
         .with_state(state);
-    let failure = |e| Failure::infrastructure(&format!("cannot listen on {}", options.listen), e);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failure)?;
     runtime.block_on(async {
-        let listener = tokio::net::TcpListener::bind(options.listen).await.map_err(failure)?;
-        let address = listener.local_addr().map_err(failure)?;
-        let token = if requires_token { format!("/?token={secret}") } else { "/".into() };
-        on_ready(&format!("http://{address}{token}"));
+        on_ready(&format!("http://{address}/?token={secret}"));
         tokio::spawn(enforce_retention(engine.clone(), store, options.limits));
         let mut signals = Signals::listen().map_err(failure)?;
         tokio::select! {

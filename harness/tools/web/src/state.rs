@@ -13,8 +13,8 @@ pub(crate) struct ServerState {
     pub(crate) store: RunStore,
     /// The CSRF secret embedded in the server's own pages, which is also the access token.
     pub(crate) secret: String,
-    /// Whether clients must present the secret for any access.
-    pub(crate) requires_token: bool,
+    /// The port that the server listens on.
+    pub(crate) port: u16,
     /// Whether the user trusts the stored scenarios with running programs and naming files.
     pub(crate) allow_programs: bool,
 }

@@ -91,7 +91,7 @@ fn trends_follow_a_failure_from_new_to_resolved() {
     let folder = tempfile::tempdir().unwrap();
     let (_server, address) = Server::start(folder.path(), &[]);
     let status = || {
-        browser.open(&format!("{address}trends"));
+        browser.open(&address.replace("/?", "/trends?"));
         browser.value("document.querySelector('[data-checker=linearizable] .badge').textContent")
     };
     for expected in ["new", "ongoing"] {
@@ -180,7 +180,7 @@ fn a_received_run_cannot_read_the_server_or_start_programs_without_consent() {
 
     // With consent the server starts the scenario and returns to the list. Without a log, it counts as simulated.
     let (_trusting, address) = Server::start(folder.path(), &["--allow-programs"]);
-    browser.open(&format!("{address}?q=received"));
+    browser.open(&format!("{address}&q=received"));
     browser.click("button[form=again]");
     browser.until("location.pathname === '/' && location.search === ''");
 }

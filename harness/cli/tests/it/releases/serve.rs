@@ -14,6 +14,8 @@ const TIME: &str = "20261227T093028Z";
 struct Server {
     _process: Running,
     address: String,
+    /// The header that the printed link sets.
+    cookie: String,
 }
 
 impl Server {
@@ -22,14 +24,19 @@ impl Server {
         let mut process = start(command.stdout(Stdio::piped()));
         let mut objects = serde_json::Deserializer::from_reader(process.0.stdout.take().unwrap()).into_iter::<Value>();
         let started = objects.next().unwrap().unwrap();
-        let address = started["url"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/').into();
-        Server { _process: process, address }
+        let (address, link) = started["url"].as_str().unwrap().trim_start_matches("http://").split_once('/').unwrap();
+        let mut server = Server { _process: process, address: address.into(), cookie: String::new() };
+        let (_, response) = server.send(&format!("GET /{link}"));
+        let cookie = response.lines().find_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
+        server.cookie = format!("Cookie: {}\r\n", cookie.unwrap_or_default());
+        server
     }
 
     /// The status and the whole response. `request` is a method and a path.
     fn send(&self, request: &str) -> (u16, String) {
         let mut stream = TcpStream::connect(&self.address).unwrap();
-        write!(stream, "{request} HTTP/1.0\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n").unwrap();
+        let cookie = &self.cookie;
+        write!(stream, "{request} HTTP/1.0\r\nHost: localhost\r\n{cookie}Content-Length: 0\r\n\r\n").unwrap();
         let mut response = Vec::new();
         stream.read_to_end(&mut response).unwrap();
         let response = String::from_utf8_lossy(&response).into_owned();
@@ -40,6 +47,19 @@ impl Server {
     fn shows(&self, path: &str, text: &str) {
         let (status, response) = self.send(&format!("GET {path}"));
         assert!(status == 200 && response.contains(text), "{path}: {response:.2000}");
+    }
+}
+
+#[test]
+fn a_client_on_loopback_needs_the_token() {
+    let sample = Sample::of(RELEASES[0]);
+    copy(&sample.path("runs/quorum-r1w1-real"), &sample.path(&format!("store/real/{TIME}")));
+    let mut server = Server::start(&sample, "store");
+    let history = format!("/runs/real/{TIME}/history.jsonl");
+    server.shows(&history, "invoke");
+    server.cookie.clear();
+    for path in ["/", "/?token=", "/?token=0123", &history] {
+        assert_eq!(server.send(&format!("GET {path}")).0, 403, "{path}");
     }
 }
 

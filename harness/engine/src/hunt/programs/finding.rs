@@ -189,6 +189,8 @@ impl ProgramExecutor<'_> {
                 failed.summary_of(&example.anomaly).into(),
             )
         };
+        let mask = original.mask();
+        record.remarks.iter_mut().chain(&mut record.schedule).for_each(|line| *line = mask.identifier(line));
         record.set_sizes(size(original, first), size(&shrunk.scenario, &shrunk.outcome));
         let source = self.request.source.as_deref();
         let mut header = ReproHeader::new(example.anomaly.clone(), run.as_ref(), source.and_then(Project::of));
@@ -201,6 +203,7 @@ impl ProgramExecutor<'_> {
 
         let (local, backend) = (&mut record.local, self.backend.name());
         local.options = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
+        local.options.iter_mut().for_each(|line| mask.rewrite(line));
         (local.tried, local.shrink_time, local.trace_hash) =
             (shrunk.runs, shrunk.elapsed, hash.unwrap_or_default().into());
         (local.tries, local.reproduced, local.reruns) = (self.request.tries, reruns.reproduced, reruns.total);

@@ -21,7 +21,7 @@ use crate::program_sim::Surroundings;
 use crate::real::pool::lock;
 use crate::real::{Batch, Keep};
 use crate::replay::{Provenance, Rate, ReproHeader, Reproduction, Situation};
-use crate::{Engine, Failure, Interrupt, RunDir, files};
+use crate::{Engine, Failure, Interrupt, RunDir};
 
 /// The maximum number of replacements that a report names.
 const MAX_LISTED: usize = 8;
@@ -103,7 +103,7 @@ impl FixCheck<'_> {
             directory.discard();
             return Ok(self.report(&result?, Vec::new(), began));
         };
-        files::write(&directory.scenario(), self.scenario.to_yaml().as_bytes())?;
+        directory.store_scenario(self.scenario)?;
         directory.make_latest(engine);
         let mut records: Vec<FindingRecord> = Vec::new();
         for (anomaly, scenario, outcome) in &findings.violations {

@@ -4,6 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use duress_secrets::variable_file;
+
 use crate::yaml::{Node, Result, Value, Variable, shorten};
 
 pub(super) type Variables = BTreeMap<String, Binding>;
@@ -177,7 +179,8 @@ impl Interpolator {
                     Some(at) if raw => Some(line[at + 1..].to_owned()),
                     Some(at) => {
                         let template;
-                        (template, next) = env_value(&rest[at + 1..]).map_err(fail)?;
+                        (template, next) = variable_file::value(&rest[at + 1..])
+                            .ok_or_else(|| fail("the closing quote is missing".into()))?;
                         let lookup = |name: &str| outer.get(name).or_else(|| into.get(name));
                         Some(self.expand(&template, &lookup, 0).map_err(fail)?)
                     }
@@ -191,35 +194,6 @@ impl Interpolator {
         }
         Ok(())
     }
-}
-
-/// Reads the value at the start of `text`, as a template to interpolate. Also returns the text after it.
-fn env_value(text: &str) -> Result<(String, &str)> {
-    let text = text.trim_start_matches([' ', '\t']);
-    let mut chars = text.chars();
-    let Some(quote @ ('"' | '\'')) = chars.next() else {
-        let (line, rest) = text.split_once('\n').unwrap_or((text, ""));
-        return Ok((line.split(" #").next().unwrap_or_default().trim_end().to_owned(), rest));
-    };
-    let mut value = String::new();
-    while let Some(c) = chars.next() {
-        match c {
-            _ if c == quote => return Ok((value, chars.as_str())),
-            '$' if quote == '\'' => value += "$$",
-            '\\' => match (quote, chars.next()) {
-                (_, Some(next)) if next == quote => value.push(quote),
-                ('"', Some('n')) => value.push('\n'),
-                ('"', Some('r')) => value.push('\r'),
-                ('"', Some('t')) => value.push('\t'),
-                ('"', Some('\\')) => value.push('\\'),
-                ('"', Some('$')) => value += "$$",
-                (_, Some('$')) => value += "\\$$",
-                (_, next) => value.extend(std::iter::once('\\').chain(next)),
-            },
-            _ => value.push(c),
-        }
-    }
-    Err(format!("the closing {quote} is missing"))
 }
 
 /// The length of the variable name that `text` starts with.
