@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_engine::program_sim::Surroundings;
+use duress_deploy_api::view::Surroundings;
 use duress_engine::replay::cluster::ClusterReplay;
 use duress_engine::replay::{ReplayPlan, ReplayPlanner};
 use duress_engine::scenario::describe;

@@ -6,8 +6,6 @@ use duress_simulated::Simulator;
 
 use crate::{Plugins, Targets};
 
-static SIMULATOR: Simulator = Simulator { relocate: duress_bundle::relocate };
-
 /// Runs the Duress command line for `targets`, with the arguments of this process.
 ///
 /// Call it first in your `main`, before any thread, output or argument parsing: the executable starts itself again as
@@ -23,7 +21,7 @@ impl Plugins<'_> {
     /// Like [`main`], with all of these plugins.
     pub fn main(&self) -> ExitCode {
         let backends =
-            [duress_local::BACKEND, duress_docker::BACKEND, duress_qemu::BACKEND, duress_ssh::BACKEND, &SIMULATOR];
+            [duress_local::BACKEND, duress_docker::BACKEND, duress_qemu::BACKEND, duress_ssh::BACKEND, &Simulator];
         duress_commands::main(self.registry(&backends), duress_docs::PAGES, duress_docs::examples)
     }
 }

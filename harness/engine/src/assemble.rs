@@ -180,6 +180,7 @@ fn single_generator(
     }
     let mut command = UserCommand::new(options.words(custom::GENERATOR), options.text("here"));
     command.assertions = directory.map(|directory| Writer::Generator.new_file(directory));
+    command.keep = scenario.keep.iter().cloned().chain(directory.map(Path::to_owned)).collect();
     let seed = seed.derive("generator");
     workload.limit(Box::new(ProgramGenerator::new(command, part.plugin.functions(options), &size, seed)), &size, seed)
 }
@@ -309,7 +310,11 @@ pub fn checkers(engine: &Engine, scenario: &Scenario, manual_run: Option<&RunVie
     }
     own.extend(durability::checkers(scenario).into_iter().map(|checker| Box::new(checker) as _));
     // Programs come after the searches, so that one that hangs cannot use up their time.
-    own.extend(programs.iter().map(|one| restrict(Box::new(ProgramChecker::from_config(one)), one.workload, scenario)));
+    own.extend(
+        programs
+            .iter()
+            .map(|one| restrict(Box::new(ProgramChecker::from_config(one, &scenario.keep)), one.workload, scenario)),
+    );
     let mut checkers = duress_catalog::for_run(own, scenario.target.has_leader(), scenario.limits.min_ok);
     let Limits { min_available, max_latency, max_messages, .. } = scenario.limits;
     if min_available.is_some() || max_latency.is_some() || max_messages.is_some() {

@@ -23,6 +23,8 @@ mod prepared;
 mod project;
 mod self_tests;
 mod testable;
+mod view;
+mod watched_files;
 
 pub use admission::default_jobs;
 pub(crate) use batch::max_jobs;

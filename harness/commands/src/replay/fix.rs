@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
+use duress_deploy_api::view::Surroundings;
 use duress_engine::hunt::{FixAnswer, FixCheck, FixReport, Goal};
-use duress_engine::program_sim::Surroundings;
 use duress_engine::replay::Provenance;
 use duress_engine::scenario::duration;
 use duress_engine::{Failure, program};

@@ -36,6 +36,8 @@ pub mod links;
 mod process;
 #[doc(hidden)]
 pub mod traps;
+#[doc(hidden)]
+pub mod view;
 
 use smol_str::SmolStr;
 

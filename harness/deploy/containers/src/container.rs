@@ -10,12 +10,12 @@ use std::process::Command;
 
 use duress_deploy_api::ProcessSpec;
 use duress_disk::{LAYER, LAYER_FILES, LAYER_WORK};
+use duress_view::can_hold_layer;
 use nix::mount::{MntFlags, umount2};
 use serde_json::{Map, Value};
 
 use crate::entry::{ENTRY_VARIABLE, Entry, IMAGE_VARIABLE, STATE, bind, mount_tmpfs};
 use crate::image::{PinnedImage, RunImages, UnpackedImage};
-use crate::layer::can_hold_layer;
 
 /// Docker's default.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

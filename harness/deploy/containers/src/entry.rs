@@ -15,6 +15,7 @@ use std::{env, io};
 use duress_deploy_api::guest::paths::{LOGS, MACHINE, SHARED, relative};
 use duress_disk::{LAYER, LAYER_FILES, LAYER_WORK};
 use duress_logs::assertions;
+use duress_view::can_hold_layer;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -23,7 +24,6 @@ use nix::sys::statfs::{FUSE_SUPER_MAGIC, statfs};
 use serde::{Deserialize, Serialize};
 
 use crate::image::UnpackedImage;
-use crate::layer::can_hold_layer;
 
 /// The environment variable that passes the `config` object of its image to a process in a container, as JSON.
 pub const IMAGE_VARIABLE: &str = "DURESS_IMAGE";

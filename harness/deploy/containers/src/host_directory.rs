@@ -13,13 +13,13 @@ use std::{env, io};
 
 use duress_deploy_api::container::ContainerSpec;
 use duress_disk::{LAYER, LAYER_MOUNTS, LAYER_MOUNTS_WORK, Overlay};
+use duress_view::can_hold_layer;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sys::statfs::{FUSE_SUPER_MAGIC, statfs};
 
 pub use self::mask::{create_mask, run_outputs};
 use crate::entry::{STATE, bind};
-use crate::layer::can_hold_layer;
 
 /// The start of a directory's name on the shared volume. Its number follows.
 const PREFIX: &str = "+host-";

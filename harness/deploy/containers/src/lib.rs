@@ -9,7 +9,6 @@ mod container;
 mod entry;
 mod host_directory;
 mod image;
-mod layer;
 mod users;
 
 pub use container::{Container, Runtime};

@@ -5,6 +5,7 @@ pub(crate) mod containers;
 pub(crate) mod disks;
 mod links;
 mod process;
+mod view;
 
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, UdpSocket};
@@ -47,6 +48,8 @@ pub fn deploy_with_proxies(
 ) -> Result<(Box<dyn Deployment>, Vec<Tunnel>), Error> {
     let fabric =
         duress_network::FabricOptions { capture: options.capture.clone(), ..duress_network::FabricOptions::default() };
+    view::mount(hosts, is_remote, &options.directory)
+        .map_err(|e| Error::failed(format!("cannot set up the programs' view of this machine: {e}")))?;
     let mut local = LocalCluster::with_remote_hosts(hosts, is_remote, options.seed, &fabric)?;
     let has_images = !options.places.images.is_empty() && !is_remote.contains(&true);
     let containers = has_images.then(|| Containers::create(&mut local, &options.directory)).transpose();

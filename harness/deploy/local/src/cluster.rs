@@ -17,7 +17,6 @@ mod process;
 mod process_tree;
 mod procfs;
 mod spawn;
-mod tmp;
 
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
@@ -37,7 +36,6 @@ pub use hosts::{HostNamespace, is_proxy_address};
 pub use process::LocalProcess;
 pub use procfs::cpu_time_self;
 pub use spawn::HostLauncher;
-pub use tmp::absolute_paths;
 
 pub(crate) use hosts::disable_ipv6;
 
@@ -93,7 +91,7 @@ impl LocalCluster {
         seed: Seed,
         options: &FabricOptions,
     ) -> Result<LocalCluster, DeployError> {
-        let spawners = hosts.iter().map(|_| Spawner::new(HostLauncher::among(hosts))).collect();
+        let spawners = hosts.iter().map(|_| Spawner::default()).collect();
         let hosts = hosts::create_all(hosts, is_remote)?;
         let ports = hosts
             .iter()
@@ -245,8 +243,8 @@ impl LocalCluster {
     /// It gets the host's network namespace, a UTS namespace with the host's name and a session of
     /// its own; nothing on standard input; and the log as standard output and error. With
     /// `control` set, descriptor 3 is its end of a stream socket pair. It inherits no other
-    /// descriptor, and the environment with the additions given. An external program with a data
-    /// directory gets a private `/tmp`, which all later processes of the host share, unless there is only one node.
+    /// descriptor, and the environment with the additions given. It runs in the view of the
+    /// machine, if the sandbox has mounted one.
     ///
     /// # Errors
     /// If there is no such host, the log can't be opened or the program can't be executed.

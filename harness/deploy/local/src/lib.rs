@@ -31,7 +31,7 @@ pub use backend::disks::{change_data, with_disk_of};
 pub use backend::{BACKEND, DISKS, deploy_with_proxies};
 pub use cluster::{
     AgentHost, ClosingSocket, EtcHosts, HostLauncher, HostNamespace, LocalCluster, LocalProcess, PeerHost,
-    absolute_paths, closing_sockets, cpu_time_self, is_proxy_address, limits, resolver_socket,
+    closing_sockets, cpu_time_self, is_proxy_address, limits, resolver_socket,
 };
 pub use duress_network::{PROBE_PORT, Tunnel, destination_address};
 pub use error::DeployError;

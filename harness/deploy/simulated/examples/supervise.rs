@@ -8,9 +8,9 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
 
-use duress_program_sim_api::{RECORD_FILE, RelocatedScenario, STOPS_FILE, SimulationOptions, SimulationRecord};
+use duress_program_sim_api::{RECORD_FILE, STOPS_FILE, SimulationOptions, SimulationRecord};
 use duress_secrets::Mask;
-use duress_simulated::sandbox::{self, Sandbox};
+use duress_simulated::sandbox::{self, RelocatedScenario, Sandbox};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -25,8 +25,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let os_strings = |words: &[String]| words.iter().map(OsString::from).collect::<Vec<_>>();
     if sandbox::is_entered() {
-        let scenario = RelocatedScenario { yaml: command.join("\n"), ..RelocatedScenario::default() };
-        let sandbox = Sandbox::create(scenario, &Default::default())?;
+        let sandbox = Sandbox::create(RelocatedScenario::default(), Default::default(), directory)?;
         let simulate =
             || duress_simulated::simulate(&sandbox, "/usr/bin/env", &os_strings(command), seed, &options, None);
         std::process::exit(sandbox.run(directory, || Mask::for_scenario(""), simulate)?);

@@ -8,15 +8,16 @@ use std::path::{Path, PathBuf};
 
 use duress_containers::{HostDirectory, Masks};
 use duress_deploy_api::container::ContainerSpec;
+use duress_deploy_api::view::ViewSpec;
 use duress_deploy_api::{
     Backend, DeployOptions, Deployment, Error, FaultFamily, HostSpec, Placement, SandboxHandle, UnsupportedFamily,
 };
-use duress_program_sim_api::{OPTIONS_FILE, PROGRESS_FILE, RelocatedScenario, SimulationOptions};
+use duress_program_sim_api::{OPTIONS_FILE, PROGRESS_FILE, SimulationOptions};
 use duress_secrets::Mask;
 use nix::sys::resource::{Resource, setrlimit};
 use serde::Deserialize;
 
-use crate::sandbox::{self, BASE, EXECUTABLE, RUN_DIRECTORY, Sandbox};
+use crate::sandbox::{self, EXECUTABLE, RUN_DIRECTORY, RelocatedScenario, Sandbox};
 use crate::simulation;
 
 const SCENARIO_FILE: &str = "scenario.yaml";
@@ -27,15 +28,9 @@ const MAX_OPEN_FILES: u64 = 4096;
 /// The limit of `target.cpus`.
 const MAX_CPUS: u32 = 8;
 
-/// Moves a scenario, given as YAML, and its files below a root directory.
-pub type Relocate = fn(yaml: &str, root: &str) -> Result<RelocatedScenario, String>;
-
 /// The backend that simulates unmodified programs.
 #[derive(Debug)]
-pub struct Simulator {
-    /// Must give a scenario and its copy from a bundle the same layout.
-    pub relocate: Relocate,
-}
+pub struct Simulator;
 
 impl Backend for Simulator {
     fn name(&self) -> &'static str {
@@ -119,18 +114,14 @@ impl Simulator {
         let original = duress_secrets::run::resolved_scenario(&directory)?;
         let mask = || Mask::for_scenario(&original);
         let trace_mask = options.records_events().then(mask);
-        let scenario = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
+        let spec = ViewSpec::read(&directory)?.unwrap_or_default();
+        let scenario = RelocatedScenario::new(&original, &spec.surroundings)?;
         let yaml = scenario.yaml.clone();
         let Settings { seed, target } = duress_yaml::from_str(&yaml).map_err(io::Error::other)?;
 
-        let prepared = match &options.prepared {
-            Some(prepared) if self.has_same_target(prepared, &yaml)? => Some(prepared),
-            _ => None,
-        };
-
-        let mut sandbox = Sandbox::create(scenario, &options.surroundings)?;
+        let mut sandbox = Sandbox::create(scenario, spec, &directory)?;
         sandbox.is_preparation = options.is_preparation;
-        if let Some(prepared) = prepared {
+        if let Some(prepared) = &options.prepared {
             sandbox.add_prepared(prepared)?;
         }
         sandbox.add_mounts(&directory)?;
@@ -145,15 +136,6 @@ impl Simulator {
         let simulate = || simulation::simulate(&sandbox, EXECUTABLE, &args, seed, &options, trace_mask);
         let run = || sandbox.run(&directory, mask, simulate);
         if options.is_preparation { sandbox::prepare_cached(&sandbox, &original, &directory, run) } else { run() }
-    }
-
-    /// Whether the preparation in `directory` saw the target's files at the same paths as a relocated scenario does. The
-    /// files of the workload can change the layout.
-    fn has_same_target(&self, directory: &Path, relocated: &str) -> io::Result<bool> {
-        let original = duress_secrets::run::resolved_scenario(directory)?;
-        let preparation = (self.relocate)(&original, BASE).map_err(io::Error::other)?;
-        let parse = |yaml| duress_yaml::from_str::<serde_json::Value>(yaml).map_err(io::Error::other);
-        Ok(parse(&preparation.yaml)?["target"] == parse(relocated)?["target"])
     }
 }
 

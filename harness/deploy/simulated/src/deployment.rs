@@ -50,7 +50,7 @@ pub(crate) fn deploy(hosts: &[HostSpec], options: &DeployOptions) -> Result<Box<
     let etc_hosts =
         EtcHosts::install(std::iter::empty()).inspect_err(|e| tracing::warn!("host name lookup is unavailable: {e}"));
     let mut deployment = SimulatedDeployment {
-        hosts: numbered().map(|(name, number)| (name, (number, HostLauncher::among(hosts)))).collect(),
+        hosts: numbered().map(|(name, number)| (name, (number, HostLauncher::default()))).collect(),
         etc_hosts: etc_hosts.ok().map(Mutex::new),
         links: VirtualLinks::up(names().map(Into::into).collect())?,
         clocks: VirtualClocks::new(numbered().collect()),

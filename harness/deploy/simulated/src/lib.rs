@@ -40,6 +40,7 @@ mod process_control;
 mod profiler;
 #[cfg(target_arch = "x86_64")]
 mod progress;
+mod project;
 #[cfg(target_arch = "x86_64")]
 mod recorder;
 pub mod sandbox;
@@ -52,5 +53,5 @@ mod storm_watch;
 #[cfg(target_arch = "x86_64")]
 mod traps;
 
-pub use backend::{Relocate, Simulator};
+pub use backend::Simulator;
 pub use simulation::simulate;

@@ -1,17 +1,15 @@
-//! Records the paths that programs look up outside containers, so that a bundle can carry those files, and
-//! cached disks can be checked against them.
+//! Records the paths that programs look up. They are the inputs of the run, which a bundle packs and a hunt watches.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
-use duress_program_sim_api::{LOOKUPS_FILE, RUN_DIRECTORY};
+use duress_program_sim_api::RUN_DIRECTORY;
 use duress_subsystems::syscalls::Containers;
-use duress_supervisor::{Call, Context, Errno, Outcome, Pid, Rule, Subsystem};
+use duress_supervisor::{Call, Context, Errno, Host, Outcome, Pid, Rule, Subsystem};
 
-use crate::sandbox::HOME;
+use crate::sandbox::{NAMED_PATHS, NamedPaths};
 
 /// The calls whose first argument is a path. All of them stop in every run.
 #[rustfmt::skip]
@@ -23,31 +21,65 @@ const PLAIN_CALLS: [i64; 7] = [
 const RELATIVE_CALLS: [i64; 6] = [
     libc::SYS_faccessat, libc::SYS_faccessat2, libc::SYS_newfstatat, libc::SYS_openat, libc::SYS_readlinkat, libc::SYS_statx,
 ];
-/// The places whose symbolic links exist only during the run.
-const WRITABLE_PLACES: [&str; 3] = [RUN_DIRECTORY, HOME, "/tmp"];
-const MAX_PATHS: usize = 200_000;
+/// Programs can name any number of temporary files. Those beyond these limits are not recorded.
+const MAX_PATHS: usize = 500_000;
+const MAX_PATHS_IN_RUN: usize = 10_000;
 
 /// A subsystem that observes a run without changing it.
 pub(crate) struct Lookups {
     containers: Containers,
-    paths: BTreeSet<PathBuf>,
+    /// For each bind mount of a container, its path there and its source.
+    mounts: Vec<(PathBuf, PathBuf)>,
+    /// Whether to follow links at once, which notices those that do not last. A disk with faults would not allow that.
+    follows_links: bool,
+    paths: NamedPaths,
+    paths_in_run: usize,
 }
 
 impl Lookups {
-    /// `earlier` are the lookups of the preparation from which the run starts.
-    pub(crate) fn new(containers: Containers, earlier: &[PathBuf]) -> Lookups {
-        Lookups { containers, paths: earlier.iter().cloned().collect() }
+    pub(crate) fn new(containers: Containers, mounts: Vec<(PathBuf, PathBuf)>, follows_links: bool) -> Lookups {
+        Lookups { containers, mounts, follows_links, paths: NamedPaths::new(), paths_in_run: 0 }
     }
 
-    fn add(&mut self, cx: &mut Context, path: PathBuf) {
-        if WRITABLE_PLACES.iter().any(|place| path.starts_with(place)) {
-            self.paths.extend(resolve(&path));
+    fn add(&mut self, host: Host, path: &Path, is_read: bool) {
+        if self.containers.contains(host) {
+            let mut sources = Vec::new();
+            for (target, source) in &self.mounts {
+                sources
+                    .extend(path.strip_prefix(target).map(|inside| source.iter().chain(inside).collect::<PathBuf>()));
+            }
+            sources.iter().for_each(|source| self.record(source, is_read));
+            return;
         }
-        self.paths.insert(path);
-        if self.paths.len() > MAX_PATHS {
-            cx.abort(format!("the programs have looked up more than {MAX_PATHS} paths"));
+        self.record(path, is_read);
+        if self.follows_links
+            && !path.starts_with("/proc")
+            && let Some(resolved) = resolve(path)
+        {
+            self.record(&resolved, is_read);
         }
     }
+
+    fn record(&mut self, path: &Path, is_read: bool) {
+        let (name, is_in_run) = (path.to_string_lossy(), path.starts_with(RUN_DIRECTORY));
+        let has_room = self.paths.len() < MAX_PATHS && !(is_in_run && self.paths_in_run >= MAX_PATHS_IN_RUN);
+        if let Some(was_read) = self.paths.get_mut(&*name) {
+            *was_read |= is_read;
+        } else if has_room && path.is_absolute() {
+            self.paths.insert(name.into(), is_read);
+            self.paths_in_run += usize::from(is_in_run);
+        }
+    }
+}
+
+/// Whether a call can show the contents of its file.
+fn is_read(call: &Call) -> bool {
+    let flags = match call.number {
+        libc::SYS_open => call.args[1] as i32,
+        libc::SYS_openat => call.args[2] as i32,
+        number => return number == libc::SYS_execve,
+    };
+    flags & libc::O_ACCMODE != libc::O_WRONLY && flags & (libc::O_PATH | libc::O_TRUNC) == 0
 }
 
 /// Follows the links in the part of a path that exists.
@@ -96,10 +128,8 @@ impl Subsystem for Lookups {
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-        if !self.containers.contains(call.host)
-            && let Some(path) = named_path(cx, call)
-        {
-            self.add(cx, path);
+        if let Some(path) = named_path(cx, call) {
+            self.add(call.host, &path, is_read(call));
         }
         Ok(Outcome::Next)
     }
@@ -110,19 +140,15 @@ impl Subsystem for Lookups {
         let program = arguments.split(|byte| *byte == 0).next().unwrap_or_default();
         let program = PathBuf::from(OsString::from_vec(program.into()));
         let executable = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
-        if !self.containers.contains(cx.host(pid)) {
-            for path in [program, executable, "/lib64/ld-linux-x86-64.so.2".into()] {
-                self.add(cx, path);
-            }
+        for path in [program, executable, "/lib64/ld-linux-x86-64.so.2".into()] {
+            self.add(cx.host(pid), &path, true);
         }
     }
 
     fn finish(&mut self, cx: &mut Context) {
-        let paths: Vec<_> =
-            self.paths.iter().filter(|path| path.is_absolute()).map(|path| path.to_string_lossy()).collect();
-        let json = serde_json::to_vec(&paths).expect("strings can be written as JSON");
-        if let Err(error) = fs::write(Path::new(RUN_DIRECTORY).join(LOOKUPS_FILE), json) {
-            cx.abort(format!("cannot write {LOOKUPS_FILE}: {error}"));
+        let json = serde_json::to_vec(&self.paths).expect("strings can be written as JSON");
+        if let Err(error) = fs::write(NAMED_PATHS, json) {
+            cx.abort(format!("cannot write {NAMED_PATHS}: {error}"));
         }
     }
 }

@@ -98,8 +98,8 @@ pub fn simulate(
     subsystems.push(Box::new(Backtraces::default()));
     // It writes its file after the debugger has read the last log lines.
     subsystems.extend(recorder.map(|recorder| Box::new(recorder) as Box<dyn Subsystem>));
-    if options.lookups || options.is_preparation {
-        subsystems.push(Box::new(Lookups::new(containers.clone(), &sandbox.prepared.lookups)));
+    if options.records_lookups() {
+        subsystems.push(Box::new(Lookups::new(containers.clone(), sandbox.mounted_paths(), options.is_preparation)));
     }
     subsystems.push(Box::new(Locks::new(containers.clone())));
     subsystems.push(Box::new(OutputLimit::new(directory)));

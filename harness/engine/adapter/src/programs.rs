@@ -40,6 +40,8 @@ pub struct NodePlacement<'a> {
     /// The data directory, which is subject to disk faults. Its parent belongs to the harness and contains the node's
     /// `log`.
     pub data: &'a Path,
+    /// Whether the node's host starts its processes as root.
+    pub is_root: bool,
 }
 
 /// The container image for a node's host. [`ContainerSpec`] has the same with types.
@@ -168,6 +170,11 @@ pub trait ProgramAdapter: Send + Sync {
         _state: &NodeState,
     ) -> Result<Program, String> {
         self.node(options, placement)
+    }
+
+    /// Whether a node's processes must be root, whoever runs Duress.
+    fn needs_root(&self, _options: &Opts, _node: &Host) -> bool {
+        false
     }
 
     /// Whether any node has a [`preparation`](Self::preparation).

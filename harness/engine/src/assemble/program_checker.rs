@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
+use std::path::PathBuf;
 use std::process::ExitStatus;
 
 use duress_checker_api::{
@@ -82,8 +83,9 @@ impl ProgramChecker {
         ProgramChecker { name, command: UserCommand::new(&command, "."), may_run: true }
     }
 
-    pub(super) fn from_config(config: &CheckerConfig) -> ProgramChecker {
-        let command = UserCommand::new(config.options.words("command"), config.options.text("here"));
+    pub(super) fn from_config(config: &CheckerConfig, keep: &[PathBuf]) -> ProgramChecker {
+        let mut command = UserCommand::new(config.options.words("command"), config.options.text("here"));
+        command.keep = keep.into();
         ProgramChecker { name: config.name(), command, may_run: config.may_run }
     }
 

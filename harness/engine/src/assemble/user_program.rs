@@ -29,13 +29,15 @@ pub(super) struct UserCommand {
     directory: PathBuf,
     /// The file for the program's Antithesis assertions.
     pub(super) assertions: Option<PathBuf>,
+    /// The paths at which the program's writes last.
+    pub(super) keep: Vec<PathBuf>,
 }
 
 impl UserCommand {
     /// Replaces `{here}` with the directory, as in the commands of targets.
     pub(super) fn new(argv: &[SmolStr], directory: &str) -> UserCommand {
         let argv = argv.iter().map(|word| word.replace("{here}", directory)).collect();
-        UserCommand { argv, directory: directory.into(), assertions: None }
+        UserCommand { argv, directory: directory.into(), assertions: None, keep: Vec::new() }
     }
 
     /// Starts the program with piped output.
@@ -45,6 +47,8 @@ impl UserCommand {
         // Python buffers output to a pipe by default.
         command.args(args).current_dir(&self.directory).env("PYTHONUNBUFFERED", "1");
         command.envs(self.assertions.iter().map(|file| (duress_logs::assertions::VARIABLE, file)));
+        #[cfg(feature = "run")]
+        duress_view::confine(&mut command, &self.keep)?;
         let (stderr, writer) = io::pipe()?;
         let stderr = in_background(move || tail(stderr))?;
         let (group, child) = ProcessGroup::spawn(command.stdin(stdin).stdout(Stdio::piped()).stderr(writer))?;

@@ -1,5 +1,7 @@
 //! Reads and writes the files of a run that the supervisor shares with the engine.
 
+use std::path::Path;
+
 use duress_checker_api::{Class, Examination, Run};
 use duress_core::history::Time;
 use duress_health::liveness::{self, Diagnosis, Storm};
@@ -31,16 +33,19 @@ pub fn record(directory: &RunDir) -> Option<SimulationRecord> {
     files::read_json(&directory.path().join(RECORD_FILE))
 }
 
-/// A function that replaces the simulation's paths in a text with those of this machine. Those in the directory of the
-/// tests become relative to it.
+/// A function that replaces the simulation's paths in a text with those of this machine. Those in the project become
+/// relative to it.
 pub(crate) fn user_paths(directory: &RunDir) -> impl Fn(&str) -> String + use<> {
-    const TEST_DIRECTORY: &str = "/duress/checkout/";
-    let with_run = |record: SimulationRecord| {
-        record.files.into_iter().chain([(super::RUN_DIRECTORY.into(), directory.path().into())])
-    };
-    let paths = record(directory).into_iter().flat_map(with_run).map(|(from, to)| (from, to.display().to_string()));
-    let mut paths: Vec<(String, String)> = paths.filter(|(from, to)| from != to && !from.is_empty()).collect();
-    paths.push((TEST_DIRECTORY.into(), String::new()));
+    let mut paths: Vec<(String, String)> = Vec::new();
+    if let Some(record) = record(directory) {
+        let projects = record.projects.iter().filter(|project| project.parent().is_some());
+        paths.extend(projects.map(|project| (format!("{}/", project.display()), String::new())));
+        let is_in_project = |seen: &str| record.projects.iter().any(|project| Path::new(seen).starts_with(project));
+        let others = record.files.iter().filter(|(seen, _)| !is_in_project(seen));
+        paths.extend(others.map(|(seen, real)| (seen.clone(), real.display().to_string())));
+        paths.push((super::RUN_DIRECTORY.into(), directory.path().display().to_string()));
+    }
+    paths.retain(|(from, to)| from != to && !from.is_empty());
     // One path may be the start of another.
     paths.sort_by_key(|(from, _)| std::cmp::Reverse(from.len()));
     move |mut rest| {

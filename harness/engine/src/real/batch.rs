@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
+use duress_deploy_api::view::Surroundings;
 use duress_hunt::{Anomaly, Property};
 use duress_scenario::{Faults, Scenario};
 
@@ -18,8 +19,9 @@ use super::launch::{Execution, Launch, LaunchOptions};
 use super::pool::{self, lock};
 use super::preflight::check;
 use super::prepared::PreparedDisks;
+use super::watched_files::WatchedFiles;
 use crate::assemble::Scope;
-use crate::program_sim::{self, SimulationOptions, SimulationRecord, Surroundings};
+use crate::program_sim::{self, SimulationOptions, SimulationRecord};
 use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM};
 
 /// The time between two checks of whether a simulated run is overdue.
@@ -99,6 +101,7 @@ pub struct Batch<'a> {
     admission: Arc<Admission>,
     active: Arc<ActiveRuns>,
     prepared: Arc<PreparedDisks>,
+    watched: Arc<WatchedFiles>,
 }
 
 impl<'a> Batch<'a> {
@@ -118,10 +121,11 @@ impl<'a> Batch<'a> {
             admission: Arc::new(Admission::new(jobs.is_none() && backend.name() != SIM)),
             active,
             prepared: Arc::new(PreparedDisks::new(out)),
+            watched: Arc::new(WatchedFiles::new()),
         }
     }
 
-    /// The batch whose simulated runs take these inputs from a recorded run.
+    /// The batch whose runs take these inputs from a recorded run.
     pub fn within(self, surroundings: Surroundings) -> Batch<'a> {
         Batch { surroundings, prepared: Arc::new(PreparedDisks::new(&self.out)), ..self }
     }
@@ -238,14 +242,29 @@ impl<'a> Batch<'a> {
             Err(failure) => return BatchRun::new(None, Err(failure), began.elapsed()),
         };
         let execution = self.supervise(scenario, &directory, is_overdue, &|launch| {
-            let options =
-                SimulationOptions { surroundings: self.surroundings.clone(), ..options.cloned().unwrap_or_default() };
+            let mut options = options.cloned().unwrap_or_default();
+            options.lookups |= self.watched.is_empty();
             if self.is_simulated() && options != SimulationOptions::default() {
                 program_sim::configure(&directory, &options)?;
             }
             launch.run()
         });
-        BatchRun::new(Some(directory), execution, began.elapsed())
+        self.require_unchanged_files(scenario, BatchRun::new(Some(directory), execution, began.elapsed()))
+    }
+
+    /// Stops the batch if a file that its runs read has changed. `run` may have seen either version, so it does not count.
+    fn require_unchanged_files(&self, scenario: &Scenario, run: BatchRun) -> BatchRun {
+        let Some(directory) = &run.directory else { return run };
+        let is_valid = FirstResult::of(&run.outcome) == FirstResult::Valid;
+        let Some(file) = self.watched.find_change(directory, scenario, &self.surroundings, is_valid) else {
+            return run;
+        };
+        let message = format!("{} has changed since the first run, so the runs are not comparable", file.display());
+        if !self.is_stopped() {
+            self.engine.warn(&format!("error: {message}; start again once it stays as it is"));
+            self.active.interrupt();
+        }
+        BatchRun { outcome: Err(Failure::Interrupted(message)), ..run }
     }
 
     /// Repeats a simulated run of `scenario` in isolation, unless that is needless. Returns the run that stands.
@@ -261,13 +280,14 @@ impl<'a> Batch<'a> {
         let first = FirstResult::of(&run.outcome);
         let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(first));
         let elapsed = run.elapsed + began.elapsed();
-        match repetition {
+        let run = match repetition {
             Ok(Repetition::Kept(confirmation)) => {
                 BatchRun { confirmation, elapsed, confirming: began.elapsed(), ..run }
             }
             Ok(Repetition::Replaced(execution)) => BatchRun::new(run.directory, Ok(execution), elapsed),
             Err(failure) => BatchRun::new(run.directory, Err(failure), elapsed),
-        }
+        };
+        self.require_unchanged_files(scenario, run)
     }
 
     /// Calls `work`, and kills the simulations that it starts in `directory` once they are overdue.
@@ -293,7 +313,7 @@ impl<'a> Batch<'a> {
             });
             // A sandbox dies with the thread that started it, so this thread waits for it.
             let (engine, backend, prepared) = (&self.engine, self.backend, &*self.prepared);
-            work(&Launch { engine, backend, directory, scenario, options, prepared })
+            work(&Launch { engine, backend, directory, scenario, options, prepared, surroundings: &self.surroundings })
         });
         lock(&self.active.runs).retain(|own, _| !own.starts_with(path));
         result

@@ -81,6 +81,10 @@ impl ExternalTarget {
         self.names.iter().cloned().zip(addresses.iter().copied()).collect()
     }
 
+    fn placement<'a>(&self, hosts: HostAddresses<'a>, node: usize, data: &'a Path) -> NodePlacement<'a> {
+        NodePlacement { hosts, node, data, is_root: !duress_view::has_ordinary_user(&self.names[node]) }
+    }
+
     /// The arguments for an internal subcommand, with the target's name and a configuration.
     fn internal_args(&self, command: &str, config: &serde_json::Value) -> Vec<std::ffi::OsString> {
         arguments(command, serde_json::json!([self.kind, config]).to_string())
@@ -111,7 +115,7 @@ impl Target for ExternalTarget {
     ) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
-        let program = self.adapter.incarnation(&self.options, &NodePlacement { hosts, node, data: data_dir }, state);
+        let program = self.adapter.incarnation(&self.options, &self.placement(hosts, node, data_dir), state);
         let Program { program, args, mut env, working_dir, attendant: monitor, stop, stops_within, contained } =
             program.map_err(TargetError)?;
         let stop = GracefulStop { signal: stop, timeout: stops_within };
@@ -148,7 +152,7 @@ impl Target for ExternalTarget {
     ) -> Result<Option<ProcessPlan>, TargetError> {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
-        let program = self.adapter.preparation(&self.options, &NodePlacement { hosts, node, data: data_dir });
+        let program = self.adapter.preparation(&self.options, &self.placement(hosts, node, data_dir));
         let Some(Program { program, args, env, working_dir, stop, stops_within, .. }) = program.map_err(TargetError)?
         else {
             return Ok(None);
@@ -203,7 +207,7 @@ impl Target for ExternalTarget {
     fn step(&self, request: &StepRequest, addresses: &[Ipv4Addr], data_dir: &Path) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
-        let placement = NodePlacement { hosts, node: request.node, data: data_dir };
+        let placement = self.placement(hosts, request.node, data_dir);
         let config = self.adapter.step(&self.options, &placement, request).map_err(TargetError)?;
         Ok(ProcessPlan::this_program(self.internal_args("run-step", &config)))
     }

@@ -10,7 +10,7 @@ use std::{fs, io};
 
 use duress_checker_api::{Class, Verdict};
 
-use crate::program_sim::{self, SimulationOptions};
+use crate::program_sim::{self, LOOKUPS_FILE, READS_FILE, RunFingerprint, SimulationOptions};
 use crate::{Engine, Failure, RunDir, RunResults, event_stream};
 
 /// The protection of a run's result from a corrupted simulator.
@@ -101,6 +101,13 @@ pub(super) fn repeat<T>(
     if isolated.is_some() {
         if ending(directory) == isolated {
             event_stream::take_over(&RunDir::open(&path).map_err(failed)?, directory);
+            // Only an isolated run is sure to have seen which files the programs read.
+            for name in [LOOKUPS_FILE, READS_FILE] {
+                fs::rename(path.join(name), directory.path().join(name)).map_err(failed)?;
+            }
+            if let Some(record) = program_sim::record(&RunDir::open(&path).map_err(failed)?) {
+                RunFingerprint::store(directory, &record)?;
+            }
             return discard().map(|()| Repetition::Kept(Confirmation::Confirmed));
         }
         if first == FirstResult::Failed {

@@ -9,12 +9,14 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use duress_checker_api::{Class, Verdict};
 use duress_core::history::TypedFact;
 use duress_core::history::recovery::LowDiskSpace;
+use duress_deploy_api::view::Surroundings;
 use duress_deploy_api::{Backend, SandboxHandle};
 use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
 
 use super::isolation::{self, Confirmation, FirstResult, Repetition};
 use super::prepared::{Prepared, PreparedDisks};
+use super::view::StoredView;
 use crate::assemble::Scope;
 use crate::program_sim::{self, RunFingerprint, SimulationOptions};
 use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, SIM, check, event_stream, exit};
@@ -58,7 +60,11 @@ pub fn execute(
     // The daemon of a long-running cluster did not create its directory, so it holds no lock yet.
     let _active = crate::run_dir::lock_active(directory.path());
     let prepared = &PreparedDisks::new(directory.path());
-    let launch = Launch { engine, backend, directory, scenario, options, prepared };
+    if backend.name() == SIM {
+        program_sim::configure(directory, &SimulationOptions { lookups: true, ..program_sim::options(directory) })?;
+    }
+    let surroundings = &Surroundings::default();
+    let launch = Launch { engine, backend, directory, scenario, options, prepared, surroundings };
     let mut execution = launch.run()?;
     // An outage is repeated too, because only the events of a repetition show what the threads wait for.
     let first = FirstResult::of(&execution.checked);
@@ -80,6 +86,7 @@ pub(super) struct Launch<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) options: LaunchOptions<'a>,
     pub(super) prepared: &'a PreparedDisks,
+    pub(super) surroundings: &'a Surroundings,
 }
 
 /// A run that has ended.
@@ -236,6 +243,7 @@ impl Launch<'_> {
         if options.quiet || backend.name() == SIM {
             args.push("--quiet".into());
         }
+        let _view = StoredView::new(engine, self.scenario, self.surroundings, run)?;
         let controller = backend.enter(&args).map_err(|e| Failure::Infrastructure(e.to_string()))?;
         let stops =
             Arc::new(StopRequests { controller, count: 0.into(), checking: false.into(), finished: false.into() });

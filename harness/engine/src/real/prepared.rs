@@ -73,8 +73,7 @@ impl PreparedDisks {
             let temporary = tempfile::Builder::new().prefix(".prepared-").tempdir_in(&self.parent).map_err(failed)?;
             let directory = RunDir::open(temporary.path()).map_err(failed)?;
             directory.hand_over(&text)?;
-            let SimulationOptions { isolated, surroundings, .. } = options.clone();
-            let options = SimulationOptions { is_preparation: true, isolated, surroundings, ..Default::default() };
+            let options = SimulationOptions { is_preparation: true, isolated: options.isolated, ..Default::default() };
             program_sim::configure(&directory, &options)?;
             *state = match simulate(&directory)? {
                 Ok(true) if is_usable(&directory) => State::Ready(Arc::new(temporary)),

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
+use duress_deploy_api::view::Surroundings;
 use duress_hunt::{Anomaly, Property, Repro};
 use duress_scenario::{Options, Scenario};
 use duress_secrets::Mask;
@@ -12,7 +13,6 @@ use super::cluster::ClusterReplay;
 use super::programs::ProgramRepro;
 use super::source::{finding_in, parse, runs_programs};
 use super::{Provenance, ReproHeader, ReproSource, Reproduction, cluster};
-use crate::program_sim::Surroundings;
 use crate::project::{self, Project};
 use crate::real::images::{self, RecordedImages};
 use crate::scenario::{fresh_seed, usage};
@@ -117,11 +117,8 @@ impl ReplayPlanner<'_> {
         };
         let checker = Some(header.envelope.checker).filter(|name| !name.is_empty());
         let signature = Mask::for_scenario(&scenario.to_yaml()).identifier(&header.signature);
-        let mut surroundings = Surroundings { variables: recorded.variables(), root: None };
-        if let Some((root, path)) = provenance.system.clone() {
-            surroundings.root = Some(root);
-            surroundings.variables.insert("PATH".into(), path);
-        }
+        let root = provenance.system.clone().map(|(root, _)| root);
+        let surroundings = Surroundings { root, ..Surroundings::default() };
         Ok(ReplayPlan::Programs(Box::new(ProgramRepro {
             scenario,
             checker,

@@ -4,12 +4,13 @@ use std::sync::Mutex;
 
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Examination, Obligation, Verdict, text};
+use duress_deploy_api::view::Surroundings;
 use duress_hunt::{Anomaly, FailedCheck, Property, remove_known};
 use duress_scenario::Scenario;
 
 use super::cluster::ReplayTally;
 use super::{Provenance, Situation};
-use crate::program_sim::{RunFingerprint, SimulationOptions, Surroundings};
+use crate::program_sim::{RunFingerprint, SimulationOptions};
 use crate::real::pool::lock;
 use crate::real::{Batch, BatchRun};
 use crate::{Failure, RunDir, RunResults, check};

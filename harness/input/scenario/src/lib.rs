@@ -33,6 +33,7 @@ mod faults;
 mod fields;
 mod heal;
 mod hosts;
+mod keep;
 mod known_findings;
 mod limits;
 mod log_patterns;

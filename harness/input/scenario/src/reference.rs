@@ -49,6 +49,12 @@ const SCENARIO: &[Key] = &[
     ),
     ("hosts", "a map", "", "Node placement for the `docker`, `vm` and `ssh` [backends](backends.md)."),
     (
+        "keep",
+        "a list of paths",
+        "",
+        "Files and directories at which the writes of programs outlast the run. See [your files](safety.md#what-programs-write).",
+    ),
+    (
         "faults",
         "`none`, `default`, a list of kinds, a plan, or a list of scripted faults",
         "`default`",

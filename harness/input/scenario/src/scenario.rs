@@ -1,6 +1,6 @@
 //! The scenario as a whole.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_core::plugin::PluginCatalog;
@@ -16,6 +16,7 @@ use crate::error::{Error, Problem, SourceLocation};
 use crate::faults::FaultContext;
 use crate::fields::Field;
 use crate::hosts::{read_placement, write_placement};
+use crate::keep::{read_kept_paths, write_kept_paths};
 use crate::origin::Origin;
 use crate::secrets;
 use crate::spelling::RUN_DURATION;
@@ -39,6 +40,8 @@ pub struct Scenario {
     pub time: Duration,
     /// The placement of nodes, for backends that offer a choice.
     pub hosts: Placement,
+    /// The absolute paths at which the writes of programs outlast the run.
+    pub keep: Vec<PathBuf>,
     /// The faults to inject.
     pub faults: Faults,
     /// Scripted operations and load changes, in order of time.
@@ -317,6 +320,7 @@ impl Scenario {
         let clients = fields.get("clients");
         let time = fields.get_aliased(RUN_DURATION)?;
         let hosts = fields.get("hosts").and_then(Field::non_null);
+        let keep = fields.get("keep").and_then(Field::non_null);
         let faults = fields.get("faults");
         let steps = fields.get("steps").and_then(Field::non_null);
         let checkers = fields.get("checkers").and_then(Field::non_null);
@@ -340,6 +344,7 @@ impl Scenario {
         let workload = Workload::read(workload.as_ref(), &target, plugins, base, origin)?;
         let time = time.map_or(Ok(Duration::from_secs(30)), |field| field.duration(SECOND..=DAY))?;
         let hosts = hosts.map_or(Ok(Placement::default()), |field| read_placement(&field, base))?;
+        let keep = keep.map(|field| read_kept_paths(&field, base)).transpose()?.unwrap_or_default();
         // On the hosts' own network, all clients run on the controller's host.
         let default_clients = if hosts.network == Network::Host { 1 } else { 2 };
         let clients =
@@ -374,6 +379,7 @@ impl Scenario {
             clients,
             time,
             hosts,
+            keep,
             faults,
             steps,
             checkers,
@@ -415,6 +421,7 @@ impl Scenario {
             ("clients", self.clients.into()),
             ("time", time(self.time)),
             ("hosts", optional(hosts)),
+            ("keep", write_kept_paths(&self.keep)),
             ("faults", self.faults.write()),
             ("steps", steps::write(&self.steps)),
             ("checkers", optional(checkers)),
@@ -426,7 +433,8 @@ impl Scenario {
         ];
         // Most scenarios set none of these keys.
         let is_omitted = |key: &str, value: &Value| {
-            matches!(key, "hosts" | "steps" | "log_patterns" | "known_findings" | stored::KEY) && value.is_null()
+            matches!(key, "hosts" | "keep" | "steps" | "log_patterns" | "known_findings" | stored::KEY)
+                && value.is_null()
         };
         map_of(entries.into_iter().filter(|(key, value)| !is_omitted(key, value)))
     }

@@ -35,7 +35,8 @@ impl ClientProcess {
         };
         let mut command = Command::new(program);
         command.args(args).env("PYTHONUNBUFFERED", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
-        let (group, mut child) = ProcessGroup::spawn(&mut command).map_err(|e| {
+        let started = duress_view::confine(&mut command, &[]).and_then(|()| ProcessGroup::spawn(&mut command));
+        let (group, mut child) = started.map_err(|e| {
             Diagnosis::new(format!("{program}: {e}"), "Check that the program exists and is executable")
         })?;
         let (sender, replies) = mpsc::channel();

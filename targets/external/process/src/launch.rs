@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::plan::NodePlan;
 use crate::sidecars::ExitFile;
 
-/// A wrapper that runs a command as a non-root user. It uses a user namespace, so it needs no privileges.
+/// A wrapper that makes root an ordinary user. It uses a user namespace, so it needs no privileges.
 const NOT_ROOT: [&str; 5] = ["unshare", "--user", "--map-user=1000", "--map-group=1000", "--"];
 
 /// The start of the shell code that gives a sidecar its own file for Antithesis assertions, because some SDKs truncate it.
@@ -64,7 +64,7 @@ fn shell_line(node: &NodePlan, command: &[String]) -> String {
 
 /// Wraps a command so that it runs as the same user as the node.
 pub(crate) fn as_node_user(node: &NodePlan, command: &[String]) -> Vec<String> {
-    let wrapper = NOT_ROOT.iter().filter(|_| !node.root).map(ToString::to_string);
+    let wrapper = NOT_ROOT.iter().filter(|_| node.root == Some(false)).map(ToString::to_string);
     wrapper.chain(command.iter().cloned()).collect()
 }
 
@@ -92,7 +92,7 @@ mod tests {
             command: words(&["printf", "%s|", special_characters, ""]),
             prepare: vec![words(&["sh", "-c", "echo prepared >>times"])],
             sidecars: vec![("other".into(), words(&["echo", "sidecar output"]))],
-            root: true,
+            root: None,
             environment: Vec::new(),
             files: Vec::new(),
             ready: None,
@@ -107,9 +107,9 @@ mod tests {
             assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{special_characters}||"));
         }
         assert_eq!(std::fs::read_to_string(folder.path().join("times")).unwrap(), "prepared\n");
-        let alone = NodePlan { prepare: Vec::new(), sidecars: Vec::new(), root: false, ..node };
+        let alone = NodePlan { prepare: Vec::new(), sidecars: Vec::new(), root: Some(false), ..node };
         assert_eq!(command(&alone, folder.path(), &exits)[..2], ["unshare", "--user"]);
-        let fails = NodePlan { prepare: vec![words(&["false"])], root: true, ..alone };
+        let fails = NodePlan { prepare: vec![words(&["false"])], root: None, ..alone };
         let none = tempfile::tempdir().unwrap();
         let command = command(&fails, none.path(), &exits);
         assert_eq!(Command::new(&command[0]).args(&command[1..]).status().unwrap().code(), Some(1));

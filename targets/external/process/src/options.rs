@@ -146,8 +146,10 @@ const SIDECARS: Opt = Opt::groups(
 const ROOT: Opt = Opt::flag(
     "root",
     true,
-    "Whether the node's processes see themselves as root. Disable it for servers that refuse to run as root.",
-);
+    "With `true`, the node's processes are root in their sandbox. With `false`, they are an ordinary user even if you are \
+     root. By default they are you.",
+)
+.unset();
 const ENVIRONMENT: Opt = Opt::pairs("environment", "Environment variables to add to the inherited ones.");
 const FILES: Opt = Opt::pairs("files", "Files to write to `{files}` before a node's first start, as name and content.");
 const TEMPLATES: Opt =

@@ -11,7 +11,7 @@ use duress_clients::placeholders::{Addressing, MembershipPlaceholders, NAMES, No
 use duress_clients::settings::{SettingResult, at_option, expand_list, expand_map, port, require_port};
 use duress_core::history::Host;
 use duress_core::plugin::admin::NodeState;
-use duress_core::plugin::{Group, OptionError, Opts};
+use duress_core::plugin::{Group, OptionError, Opts, Value};
 use nix::sys::signal::Signal;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
@@ -66,8 +66,8 @@ pub(crate) struct NodePlan {
     pub(crate) prepare: Vec<Vec<String>>,
     /// The name and command of each sidecar. Sidecars start and stop with the node.
     pub(crate) sidecars: Vec<(String, Vec<String>)>,
-    /// Whether the node's processes see themselves as root.
-    pub(crate) root: bool,
+    /// The setting `root`. With `false`, each command is wrapped.
+    pub(crate) root: Option<bool>,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) files: Vec<(String, String)>,
     pub(crate) ready: Option<ProbeMethod>,
@@ -319,7 +319,7 @@ fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult
         command,
         prepare: prepare(&placeholders.lasting(), options)?,
         sidecars: sidecars(placeholders, options)?,
-        root: options.flag("root"),
+        root: root(options),
         environment: expand_map(placeholders, options, "environment", "environment")?,
         files,
         ready: ready.or(placeholders.port.map(ProbeMethod::Tcp)),
@@ -328,6 +328,14 @@ fn program(placeholders: &NodePlaceholders<'_>, options: &Opts) -> SettingResult
         role: None,
         observations: Observations::default(),
     })
+}
+
+/// The setting `root` of a target or a group.
+pub(crate) fn root(options: &Opts) -> Option<bool> {
+    match options.get("root") {
+        Value::Flag(is_root) => Some(*is_root),
+        _ => None,
+    }
 }
 
 /// The shutdown signal and its grace period.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use duress_adapter::{
     HostAddresses, LogObserver, NodeImage, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter,
 };
+use duress_clients::placeholders::NodePlaceholders;
 use duress_core::history::Host;
 use duress_core::plugin::admin::{
     ActionPlan, FinalCheckPlan, MembershipPlan, NodeState, Prerequisite, RestartPolicy, StartCondition, Step,
@@ -145,17 +146,13 @@ impl ProgramAdapter for Exec {
         let folder = placement.data.parent().unwrap_or(placement.data);
         let (data, files) = directories(options, placement, state);
         let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, state, (&data, &files));
-        let node = plan::node(&placeholders, options, state).map_err(|problem| problem.message)?;
+        let node = plan_node(&placeholders, options, state, placement)?;
         for (name, text) in &node.files {
             write_once(Path::new(&files), name, text).map_err(|e| format!("cannot write the file {name}: {e}"))?;
         }
-        // Keep the programs' temporary files inside the run directory.
-        let temporary = folder.join("tmp");
-        fs::create_dir_all(&temporary).map_err(|e| format!("cannot create {}: {e}", temporary.display()))?;
         let exits = ExitFile::new(folder);
         let mut argv = launch::command(&node, folder, &exits).into_iter();
-        let mut environment = vec![("TMPDIR".to_owned(), temporary.to_string_lossy().into_owned())];
-        environment.extend(node.environment);
+        let environment = node.environment;
         let monitor = NodeMonitor {
             environment: environment.clone(),
             sidecars: (!node.sidecars.is_empty()).then_some(exits),
@@ -185,7 +182,7 @@ impl ProgramAdapter for Exec {
             (initial_state(options, placement.hosts.nodes), placement.data.parent().unwrap_or(placement.data));
         let (data, files) = directories(options, placement, &state);
         let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, &state, (&data, &files));
-        let node = plan::node(&placeholders, options, &state).map_err(|problem| problem.message)?;
+        let node = plan_node(&placeholders, options, &state, placement)?;
         let names: Vec<Host> = placement.hosts.nodes.iter().map(|(name, _)| name.clone()).collect();
         let starts_at_once =
             state.members.contains(&placement.node) && order::prerequisites(options, &names, placement.node).is_empty();
@@ -207,6 +204,11 @@ impl ProgramAdapter for Exec {
     fn restart_policy(&self, options: &Opts, node: &Host) -> Option<RestartPolicy> {
         let own = admin::entry(options, "groups", duress_clients::placeholders::group(node)).unwrap_or(options);
         RestartPolicy::parse(own.maybe_text("restart")?)
+    }
+
+    fn needs_root(&self, options: &Opts, node: &Host) -> bool {
+        let own = admin::entry(options, "groups", duress_clients::placeholders::group(node)).unwrap_or(options);
+        plan::root(own) == Some(true)
     }
 
     fn paging_time(&self) -> Duration {
@@ -242,7 +244,7 @@ impl ProgramAdapter for Exec {
         let state = &request.state;
         let (data, files) = directories(options, placement, state);
         let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, state, (&data, &files));
-        let node = plan::node(&placeholders, options, state).map_err(|problem| problem.message)?;
+        let node = plan_node(&placeholders, options, state, placement)?;
         let mut runner = admin::plan_step(&placeholders, options, request).map_err(|problem| problem.message)?;
         if matches!(request.step, Step::ClientTest(_)) {
             return serde_json::to_value(runner).map_err(|e| e.to_string());
@@ -332,4 +334,18 @@ fn write_once(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let path = folder.join(name);
     if path.exists() { Ok(()) } else { fs::write(path, text) }
+}
+
+fn plan_node(
+    placeholders: &NodePlaceholders<'_>,
+    options: &Opts,
+    state: &NodeState,
+    placement: &NodePlacement<'_>,
+) -> Result<plan::NodePlan, String> {
+    let mut node = plan::node(placeholders, options, state).map_err(|problem| problem.message)?;
+    if !placement.is_root {
+        // The host already starts the programs as the ordinary user who runs Duress.
+        node.root = None;
+    }
+    Ok(node)
 }

@@ -1,6 +1,8 @@
 //! The single host that an agent manages. It either tunnels its frames to the fabric or uses its machine's network.
 
+use std::env;
 use std::net::Ipv4Addr;
+use std::sync::Once;
 
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::{Network, ProcessSpec};
@@ -29,6 +31,7 @@ pub struct AgentHost {
     name: String,
     namespace: HostNamespace,
     spawner: Spawner,
+    own_tmp: Once,
     index: usize,
     /// `None` if the host uses its machine's network.
     tunnel: Option<Tunnel>,
@@ -62,7 +65,16 @@ impl AgentHost {
         let names = EtcHosts::install(host_entries(&all))
             .inspect_err(|e| tracing::warn!("host name lookup is unavailable: {e}"));
         let spawner = Spawner::default();
-        Ok(AgentHost { name, namespace, spawner, index, tunnel, all: Mutex::new(all), names: Mutex::new(names.ok()) })
+        Ok(AgentHost {
+            name,
+            namespace,
+            spawner,
+            own_tmp: Once::new(),
+            index,
+            tunnel,
+            all: Mutex::new(all),
+            names: Mutex::new(names.ok()),
+        })
     }
 
     /// The host's tunnel endpoint, if it is on the overlay network.
@@ -75,6 +87,15 @@ impl AgentHost {
     /// # Errors
     /// As [`LocalCluster::spawn`](super::LocalCluster::spawn).
     pub fn spawn(&self, spec: ProcessSpec) -> Result<LocalProcess, DeployError> {
+        if let (Some(_), Some(data)) = (&spec.program, &spec.data_dir) {
+            // Several nodes may share this machine. A virtual machine may lack overlayfs, and has only one.
+            self.own_tmp.call_once(|| {
+                let shared = [Ok(data.clone()), env::current_dir(), env::current_exe()].into_iter().flatten();
+                if let Err(error) = duress_view::mount_own_tmp(&self.name, shared) {
+                    tracing::warn!("{} uses the /tmp of its machine: {error}", self.name);
+                }
+            });
+        }
         self.spawner.spawn(&self.name, &self.namespace, spec)
     }
 

@@ -76,13 +76,14 @@ pub fn resolver_socket() -> io::Result<UdpSocket> {
     UdpSocket::bind((Ipv4Addr::LOCALHOST, 53))
 }
 
-/// Mounts an empty, unlinked file over another one.
+/// Mounts an empty, unlinked file over another one, for this process and for the programs.
 fn cover(target: &str) -> io::Result<File> {
     // A bind mount needs a path. Prefer the sandbox's private /dev/shm, so that a kill before the unlink leaks nothing.
     let (path, file) = create(Path::new("/dev/shm")).or_else(|_| create(&env::temp_dir()))?;
     let mounted = mount(Some(&path), target, NOTHING, MsFlags::MS_BIND, NOTHING);
+    let mounted = mounted.map_err(io::Error::from).and_then(|()| duress_view::cover_file(&path, target.as_ref()));
     fs::remove_file(&path)?;
-    Ok(mounted.map(|()| file)?)
+    mounted.map(|()| file)
 }
 
 /// Creates a uniquely named file. The name includes the time because PIDs repeat across sandboxes.

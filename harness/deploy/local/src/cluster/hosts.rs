@@ -255,6 +255,7 @@ fn configure_namespace(
 ) -> Result<(), DeployError> {
     disable_ipv6()?;
     disable_forwarding()?;
+    open_low_ports()?;
     let mut batch = NetlinkBatch::default();
     batch.loopback_up();
     batch.add_veth(
@@ -285,6 +286,16 @@ fn disable_forwarding() -> Result<(), DeployError> {
         std::fs::write(PATH, "0").map_err(|e| DeployError::kernel(format!("disable forwarding in {PATH}"), e))?;
     }
     Ok(())
+}
+
+/// Lets an ordinary user listen on any port of the calling thread's network namespace, as in a container.
+fn open_low_ports() -> Result<(), DeployError> {
+    const PATH: &str = "/proc/sys/net/ipv4/ip_unprivileged_port_start";
+    match std::fs::write(PATH, "0") {
+        // A container engine has set it, and protects it.
+        Err(e) if e.kind() == io::ErrorKind::ReadOnlyFilesystem => Ok(()),
+        result => result.map_err(|e| DeployError::kernel(format!("write {PATH}"), e)),
+    }
 }
 
 /// Disables IPv6 for current and future interfaces in the calling thread's network namespace, because neighbour

@@ -5,7 +5,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
-use std::{env, fs, io};
+use std::{fs, io};
 
 use duress_deploy_api::ProcessSpec;
 use duress_logs::buffering::LINE_BUFFERED;
@@ -20,12 +20,15 @@ const STDBUF_LIBRARIES: [&str; 4] = [
 
 /// The variables to add for a process that asks for line buffering. A container gets none, because it cannot see the
 /// files that they name.
-pub(super) fn variables(spec: &ProcessSpec) -> io::Result<Vec<(&'static str, OsString)>> {
+pub(super) fn variables(
+    spec: &ProcessSpec,
+    inherited: &dyn Fn(&str) -> Option<OsString>,
+) -> io::Result<Vec<(&'static str, OsString)>> {
     let given = |name: &str| spec.env.iter().rfind(|(other, _)| other == name).map(|(_, value)| value.clone());
     if spec.program.is_none() || given(LINE_BUFFERED).is_none_or(|value| value != "1") {
         return Ok(Vec::new());
     }
-    let current = |name: &str| given(name).or_else(|| env::var_os(name)).unwrap_or_default();
+    let current = |name: &str| given(name).or_else(|| inherited(name)).unwrap_or_default();
     let list = |parts: [&OsStr; 2]| {
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(OsStr::new(":"))
     };

@@ -1,9 +1,11 @@
-//! Starts processes on a host, with the host's network, name, `/tmp` and clock.
+//! Starts processes on a host, with the host's network, name, view of the machine and clock.
 //!
 //! No parent-death signal is set on them: it would tie them to the *thread* that started them,
 //! and the end of the harness ends the sandbox and with it every process anyway.
 #![expect(unsafe_code, reason = "`pre_exec` runs between fork and exec")]
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -15,9 +17,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_clock::HostClock;
 use duress_containers::Container;
-use duress_deploy_api::{HostSpec, ProcessSpec};
+use duress_deploy_api::ProcessSpec;
+use duress_view::HostEntry;
 use nix::errno::Errno;
-use parking_lot::Mutex;
 
 use super::clocks::HostClocks;
 use super::executable::{THIS_PROGRAM, program_name};
@@ -25,9 +27,8 @@ use super::hosts::HostNamespace;
 use super::output::OutputPipe;
 use super::process::LocalProcess;
 use super::process_tree::UtsNamespace;
-use super::tmp::{Mounts, PrivateTmp};
 use super::{line_buffering, pid_namespace};
-use crate::{DeployError, advice};
+use crate::{CONTROLLER_VARIABLE, DeployError, advice};
 
 /// The descriptor number of the control channel in the process.
 const CONTROL: i32 = 3;
@@ -42,10 +43,6 @@ pub(super) struct Spawner {
 }
 
 impl Spawner {
-    pub(super) fn new(launcher: HostLauncher) -> Spawner {
-        Spawner { launcher, ..Spawner::default() }
-    }
-
     pub(super) fn spawn(
         &self,
         host: &str,
@@ -88,23 +85,16 @@ struct Namespaces {
     uts: Option<RawFd>,
 }
 
-/// Starts the processes of one host, each in its own session, with the host's name and private `/tmp`.
+/// Starts the processes of one host, each in its own session, with the host's name and view of the machine.
 #[derive(Debug, Default)]
 pub struct HostLauncher {
-    /// Set when the host first starts an external program as a node.
-    tmp: Mutex<Option<PrivateTmp>>,
-    /// Whether the host uses the same `/tmp` as the clients.
-    shares_tmp: bool,
+    /// Whether the host has started one of the user's programs directly, as it does a server.
+    has_server: AtomicBool,
     /// Set if the host's processes run in an image.
     container: Option<Container>,
 }
 
 impl HostLauncher {
-    /// The launcher of one of these hosts. A private `/tmp` keeps nodes apart, so a single node has none.
-    pub fn among(hosts: &[HostSpec]) -> HostLauncher {
-        HostLauncher { shares_tmp: hosts.iter().filter(|host| host.node).count() == 1, ..HostLauncher::default() }
-    }
-
     /// Starts all later processes in a container.
     pub fn set_container(&mut self, container: Container) {
         self.container = Some(container);
@@ -130,22 +120,21 @@ impl HostLauncher {
         let errors = output.try_clone().map_err(|e| DeployError::kernel("duplicate a descriptor", e))?;
         let control = spec.control.then(UnixStream::pair).transpose();
         let (ours, theirs) = control.map_err(|e| DeployError::kernel("create a control channel", e))?.unzip();
-        let mounts =
-            self.mounts(spec).map_err(|e| DeployError::kernel(format!("create a private /tmp for {host}"), e))?;
+        // The programs of an image see nothing of the machine.
+        let entry = if self.container.is_some() { Ok(None) } else { HostEntry::of(host) };
+        let entry = entry.map_err(|e| DeployError::kernel(format!("find the files of {host}"), e))?;
 
         let program = program_of(spec);
-        let mut command = self.command(spec)?;
+        let mut command = self.command(spec, entry.as_ref().and_then(HostEntry::variables))?;
         command.args(&spec.args).stdin(Stdio::null()).stdout(output).stderr(errors);
         let host_name = host.as_bytes().to_vec();
         let theirs_raw = theirs.as_ref().map(AsRawFd::as_raw_fd);
-        let enter_host = move || {
-            mounts.as_ref().map_or(Ok(()), Mounts::enter)?;
-            move_to_host(namespaces, &host_name, theirs_raw)
-        };
+        let enter_host = move || move_to_host(namespaces, &host_name, theirs_raw);
         let configure = |command: &mut Command| {
             // SAFETY: `enter_host` makes only system calls, on memory and descriptors that are the
             // closure's or outlive the spawn below.
             unsafe { command.pre_exec(enter_host) };
+            entry.iter().for_each(|entry| entry.apply(command));
         };
         let spawn = move || match clock {
             Some(clock) => clock.spawn(command, configure),
@@ -160,8 +149,8 @@ impl HostLauncher {
         Ok((child, ours))
     }
 
-    /// The program, the environment and the directory of a process.
-    fn command(&self, spec: &ProcessSpec) -> Result<Command, DeployError> {
+    /// The program, the environment and the directory of a process. `recorded` replaces the inherited variables.
+    fn command(&self, spec: &ProcessSpec, recorded: Option<&BTreeMap<String, String>>) -> Result<Command, DeployError> {
         let program = spec.program.as_deref().filter(|_| self.container.is_none());
         let mut command = Command::new(program.unwrap_or(THIS_PROGRAM.as_ref()));
         if program.is_none() {
@@ -171,31 +160,33 @@ impl HostLauncher {
             container.configure(&mut command, spec).map_err(|e| DeployError::kernel("prepare a container", e))?;
             return Ok(command);
         }
-        let buffering = line_buffering::variables(spec).map_err(|e| DeployError::kernel("set up line buffering", e))?;
-        command.envs(path_with_servers().map(|path| ("PATH", path))).envs(spec.env.iter().cloned()).envs(buffering);
+        let inherited = |name: &str| match recorded {
+            Some(variables) => variables.get(name).map(OsString::from),
+            None => std::env::var_os(name),
+        };
+        if let Some(variables) = recorded {
+            let controller = std::env::var_os(CONTROLLER_VARIABLE).map(|value| (CONTROLLER_VARIABLE, value));
+            command.env_clear().envs(variables).envs(controller);
+        }
+        if self.has_server.fetch_or(program.is_some(), Ordering::Relaxed) || program.is_some() {
+            command.envs(inherited("PATH").map(|path| ("PATH", with_server_directories(path))));
+        }
+        let buffering = line_buffering::variables(spec, &inherited);
+        let buffering = buffering.map_err(|e| DeployError::kernel("set up line buffering", e))?;
+        command.envs(spec.env.iter().cloned()).envs(buffering);
         if let Some(directory) = &spec.working_dir {
             command.current_dir(directory);
         }
         Ok(command)
     }
-
-    /// Built-in targets do not use `/tmp`, and the programs of a container image have their own.
-    fn mounts(&self, spec: &ProcessSpec) -> io::Result<Option<Mounts>> {
-        if self.shares_tmp || self.container.is_some() {
-            return Ok(None);
-        }
-        let mut tmp = self.tmp.lock();
-        if let (None, Some(_), Some(data_dir)) = (&*tmp, &spec.program, &spec.data_dir) {
-            *tmp = PrivateTmp::create(data_dir)?;
-        }
-        tmp.as_mut().map(|tmp| tmp.mounts(spec)).transpose()
-    }
 }
 
-/// `PATH` with the directories in which distributions install servers, if it lacks them, as an ordinary user's does.
-fn path_with_servers() -> Option<String> {
-    let path = std::env::var("PATH").ok()?;
-    path.split(':').all(|directory| directory != "/usr/sbin").then(|| format!("{path}:/usr/sbin:/sbin"))
+/// Adds the directories in which distributions install servers to a `PATH` that lacks them, as an ordinary user's does.
+fn with_server_directories(mut path: OsString) -> OsString {
+    if std::env::split_paths(&path).all(|directory| directory != Path::new("/usr/sbin")) {
+        path.push(":/usr/sbin:/sbin");
+    }
+    path
 }
 
 fn program_of(spec: &ProcessSpec) -> &Path {

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use duress_deploy_api::Network;
+use duress_view::MACHINE_SHARED_MEMORY;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -93,18 +94,24 @@ fn mount_fresh_proc() -> Result<(), DeployError> {
         .map_err(|e| DeployError::kernel("mount a fresh /proc in the sandbox", e).advise(advice::mount_proc(e)))
 }
 
-/// Mounts a private /dev/shm, so that killed programs leak no shared memory. Existing subdirectories stay visible,
+/// Mounts a private /dev/shm, so that killed processes leak no shared memory. Existing subdirectories stay visible,
 /// because the run directory may be in one.
 fn mount_own_shared_memory() -> io::Result<()> {
     let (shared, nothing) = (Path::new("/dev/shm"), None::<&str>);
     let covered = File::open(shared)?;
+    let machine = format!("/proc/self/fd/{}", covered.as_raw_fd());
     mount(Some("tmpfs"), shared, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=1777"))?;
-    for entry in fs::read_dir(format!("/proc/self/fd/{}", covered.as_raw_fd()))?.flatten() {
+    for entry in fs::read_dir(&machine)?.flatten() {
         let target = shared.join(entry.file_name());
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) && fs::create_dir(&target).is_ok() {
             // Another program may have removed the directory meanwhile.
             let _ = mount(Some(&entry.path()), &target, nothing, MsFlags::MS_BIND | MsFlags::MS_REC, nothing);
         }
+    }
+    fs::create_dir(MACHINE_SHARED_MEMORY)?;
+    if mount(Some(machine.as_str()), MACHINE_SHARED_MEMORY, nothing, MsFlags::MS_BIND, nothing).is_err() {
+        // It has mounts of its own, so programs see only its subdirectories.
+        fs::remove_dir(MACHINE_SHARED_MEMORY)?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use super::binary::{Binary, has_name};
 use super::callers::{Callers, runs_interpreter};
 use super::names::{is_standard_library, source_name};
 use crate::coverage::is_own_library;
-use crate::sandbox::BASE;
+use crate::project::has_own_code;
 
 /// The limits on a sample of one file: the code that is decoded, and the sites. A breakpoint takes a few microseconds to set.
 const MAX_DECODED_BYTES: u64 = 4 << 20;
@@ -49,7 +49,7 @@ impl Part {
         match interpreter {
             Some(executable) if path == executable || is_python => Part::Interpreter,
             // The extensions that are installed with an interpreter are not the user's.
-            Some(_) if !path.starts_with(BASE) => Part::Library,
+            Some(_) if !has_own_code(path) => Part::Library,
             _ if is_own_library(path) => Part::Program,
             _ => Part::Library,
         }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use duress_supervisor::Pid;
 
+use crate::project::has_own_code;
 use crate::sandbox::RUN_DIRECTORY;
 
 /// Interpreters, virtual machines, and the tools of start-up scripts. Their libraries are left out too.
@@ -34,7 +35,7 @@ pub(super) fn process(pid: Pid) -> bool {
     }
     // A target may well be called `node` or `test`, so only an installed program is known by its name.
     let is_installed = path.parent().is_some_and(|directory| directory.ends_with("bin"));
-    !(is_installed && !path.starts_with("/duress") && is_listed(&path, PROGRAMS, &['.']))
+    !(is_installed && !has_own_code(&path) && is_listed(&path, PROGRAMS, &['.']))
 }
 
 /// Whether a library is part of the program, and so is covered in a covered process.

@@ -6,15 +6,16 @@
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use duress_program_sim_api::{CACHE_NOTE_FILE, LOOKUPS_FILE, RECORD_FILE, RUN_DIRECTORY, SimulationRecord};
+use duress_program_sim_api::{CACHE_NOTE_FILE, LOOKUPS_FILE, READS_FILE, RECORD_FILE, SimulationRecord};
 use serde::{Deserialize, Serialize};
 
 use super::file_hasher::FileHasher;
+use super::inputs::{Inputs, LISTINGS_FILE};
 use super::prepared::{NODES, complete_copy};
-use super::{BASE, EXECUTABLE, OUTPUT, Sandbox, files, root};
+use super::{Sandbox, files, root};
 
 /// A database has tens of megabytes, and a hunt with `target.vary` has a preparation for each setting.
 const MAX_ENTRIES: usize = 8;
@@ -25,8 +26,6 @@ const MANIFEST_FILE: &str = "manifest.json";
 const RESULTS: &str = "results";
 /// The controller adds its hosts to this file, so the name of an entry covers its original contents.
 const HOSTS_FILE: &str = "/etc/hosts";
-/// The places whose contents follow from the settings.
-const GENERATED: [&str; 7] = [RUN_DIRECTORY, EXECUTABLE, OUTPUT, HOSTS_FILE, "/dev", "/proc", "/sys"];
 
 /// Gives the run directory `run` the results of a preparation, from the cache or by calling `prepare`. Returns the exit code.
 /// `original` is the scenario before relocation. A cache that does not work only leaves a note in `run`.
@@ -87,8 +86,11 @@ impl CacheEntry {
         let mut name = FileHasher::new(&root::staged("/"))?;
         name.add_text(format!("{:?}", (build.ino(), build.len(), build.modified()?)));
         name.add_text(fs::read("/proc/version")?);
-        name.add_text(format!("{:?}", (original, &sandbox.scenario.yaml, &sandbox.environment, &sandbox.system)));
-        name.add_path(HOSTS_FILE.as_ref())?;
+        name.add_text(format!(
+            "{:?}",
+            (original, &sandbox.scenario.yaml, &sandbox.environment, &sandbox.spec.surroundings)
+        ));
+        name.add_text(fs::read(HOSTS_FILE).unwrap_or_default());
         Ok(CacheEntry { directory: cache.join(name.finish()), cache, opened: SystemTime::now() })
     }
 
@@ -159,19 +161,13 @@ fn is_entry(path: &Path) -> bool {
 
 /// Hashes the current state of the files that the preparation in `run` has looked up.
 fn hash_inputs(run: &Path) -> io::Result<FileHasher> {
-    let lookups: Vec<String> = serde_json::from_slice(&fs::read(run.join(LOOKUPS_FILE))?)?;
     let mut hasher = FileHasher::new(&root::staged("/"))?;
-    for path in lookups {
-        if path.contains(char::REPLACEMENT_CHARACTER) {
-            return Err(io::Error::other(format!("the name of {path} is not UTF-8")));
+    let inputs = Inputs::read(run)?;
+    for path in &inputs.lookups {
+        if path.to_string_lossy().contains(char::REPLACEMENT_CHARACTER) {
+            return Err(io::Error::other(format!("the name of {} is not UTF-8", path.display())));
         }
-        let path: PathBuf = Path::new(&path).components().collect();
-        let is_generated = path == Path::new(BASE) || GENERATED.iter().any(|place| path.starts_with(place));
-        // Such a path can lead anywhere. For the run directory, the list has its resolved form as well.
-        let may_leave = !path.starts_with(RUN_DIRECTORY) && path.components().any(|part| part == Component::ParentDir);
-        if !is_generated || may_leave {
-            hasher.add_path(&path)?;
-        }
+        hasher.add_input(path, inputs.listings.contains(path))?;
     }
     Ok(hasher)
 }
@@ -184,9 +180,9 @@ fn hash_results(results: &Path) -> io::Result<String> {
 
 fn copy_results(source: &Path, target: &Path) -> io::Result<()> {
     fs::create_dir_all(target.join(NODES))?;
-    files::copy_tree(&source.join(NODES), &target.join(NODES), &mut |_| Ok(true))?;
+    files::copy_tree(&source.join(NODES), &target.join(NODES))?;
     complete_copy(source, target)?;
-    for name in [LOOKUPS_FILE, RECORD_FILE] {
+    for name in [LOOKUPS_FILE, READS_FILE, LISTINGS_FILE, RECORD_FILE] {
         fs::copy(source.join(name), target.join(name))?;
     }
     Ok(())

@@ -38,8 +38,23 @@ impl FileHasher {
         self.hash.update(text.as_ref());
     }
 
-    /// Adds the result of looking up `path`, which need not exist.
-    pub(super) fn add_path(&mut self, path: &Path) -> io::Result<()> {
+    /// Adds the result of looking up one of the machine's paths, which need not exist. Programs see the times of its files.
+    pub(super) fn add_input(&mut self, path: &Path, is_listed: bool) -> io::Result<()> {
+        let file = self.open(path, OFlag::empty()).ok().and_then(|file| File::from(file).metadata().ok());
+        match file {
+            // The entries of a directory such as `/tmp` change all the time.
+            Some(file) if file.is_dir() && !is_listed => {
+                self.add_text(path.as_os_str().as_bytes());
+                self.add_text(file.mode().to_le_bytes());
+                return Ok(());
+            }
+            Some(file) if file.is_file() => self.add_text(format!("{:?}", file.modified()?)),
+            _ => {}
+        }
+        self.add_path(path)
+    }
+
+    fn add_path(&mut self, path: &Path) -> io::Result<()> {
         self.add_text(path.as_os_str().as_bytes());
         let target = self.open(path, OFlag::O_NOFOLLOW).and_then(|link| readlinkat(link, ""));
         self.add_text(target.unwrap_or_default().as_bytes());
@@ -57,12 +72,6 @@ impl FileHasher {
         let read = if metadata.is_file() {
             self.last_change = self.last_change.max((metadata.ctime(), metadata.ctime_nsec()));
             self.add_text(format!("{} {}", metadata.len(), metadata.nlink()));
-            // The simulator shows the real times of the machine's Python sources, and of no other files.
-            if path.extension().is_some_and(|extension| extension == "py")
-                && metadata.dev() != self.root.metadata()?.dev()
-            {
-                self.add_text(format!("{:?}", metadata.modified()?));
-            }
             self.add_contents(&reopened)
         } else if metadata.is_dir() {
             self.add_listing(&reopened)

@@ -1,4 +1,4 @@
-//! The sandbox of a simulation, which looks the same wherever and by whomever the run is started.
+//! The sandbox of a simulation.
 //!
 //! It is nested in the sandbox of the `local` backend, which guarantees that nothing outlives the run. That sandbox's
 //! inner process prepares the file system and forks the supervisor as the init of another PID namespace. However the
@@ -10,12 +10,14 @@ mod disk_cache;
 mod environment;
 mod file_hasher;
 mod files;
+mod inputs;
 mod kernel;
-mod mounted_files;
+mod memory;
 mod prepared;
+mod relocate;
 mod root;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -24,11 +26,10 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use duress_containers::{PinnedImage, RunImages, UnpackedImage, cache_directory};
+use duress_deploy_api::view::ViewSpec;
 use duress_deploy_api::{Error, SandboxHandle};
 use duress_local::PidFd;
-use duress_program_sim_api::{
-    GDB_SOCKET, PROGRESS_FILE, RECORD_FILE, RelocatedScenario, SimulationRecord, Surroundings,
-};
+use duress_program_sim_api::{Abort, GDB_SOCKET, PROGRESS_FILE, RECORD_FILE, SimulationRecord};
 use duress_secrets::Mask;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::resource::{RLIM_INFINITY, Resource, UsageWho, getrlimit, getrusage, setrlimit};
@@ -41,10 +42,13 @@ use parking_lot::Mutex;
 
 pub(crate) use disk_cache::prepare_cached;
 pub(crate) use environment::CPU_VARIABLES;
+use inputs::Inputs;
+pub(crate) use inputs::{NAMED_PATHS, NamedPaths};
 use prepared::PreparationInputs;
 pub(crate) use prepared::wait_for_preparation;
-pub(crate) use root::{BASE, HOME, IMAGE_CACHE, MASKS, SPARE_LAYER};
+pub use relocate::RelocatedScenario;
 pub use root::{EXECUTABLE, RUN_DIRECTORY};
+pub(crate) use root::{IMAGE_CACHE, MASKS, SPARE_LAYER};
 
 /// The exit code for a harness or infrastructure failure.
 const INFRASTRUCTURE: i32 = 254;
@@ -52,7 +56,7 @@ const INFRASTRUCTURE: i32 = 254;
 const OUTPUT: &str = "/duress/output";
 /// The supervisor's [`SimulationRecord`], with the paths of the simulation.
 const RECORD: &str = "/duress/record";
-const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The stack limit, which also determines the address of every mapping.
 const STACK_BYTES: u64 = 8 << 20;
 
@@ -99,8 +103,11 @@ pub struct Sandbox {
     environment: Vec<(OsString, OsString)>,
     /// The variables that come from the user, without credentials.
     inherited: BTreeMap<String, String>,
-    /// The directory that stands for the machine's root.
-    system: PathBuf,
+    spec: ViewSpec,
+    /// The paths of the machine that programs do not see.
+    hidden: BTreeSet<PathBuf>,
+    /// The working directory of the first program.
+    working_directory: PathBuf,
     /// The user's mask, which applies to the results.
     umask: Mode,
     /// The images of the nodes.
@@ -119,27 +126,28 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
-    /// Initializes the process that [`enter`] started. It must still have a single thread.
+    /// Initializes the process that [`enter`] started. It must still have a single thread. `directory` is the run's.
     ///
     /// # Errors
     /// If a namespace or a mount cannot be created.
-    pub fn create(scenario: RelocatedScenario, surroundings: &Surroundings) -> io::Result<Sandbox> {
+    pub fn create(scenario: RelocatedScenario, spec: ViewSpec, directory: &Path) -> io::Result<Sandbox> {
         duress_local::BACKEND.prepare().map_err(io::Error::other)?;
         let umask = umask(Mode::from_bits_truncate(0o022));
-        let inherited = environment::inherited(&scenario, surroundings);
-        let environment = environment::with_defaults(inherited.clone());
-        let system = surroundings.root.clone().unwrap_or_else(|| "/".into());
-        let mut named = files::named_paths(&scenario);
-        named.extend(environment.values().flat_map(|value| duress_local::absolute_paths(value.as_ref())));
-        root::create(&system, &named)?;
-        files::stage(&scenario)?;
-        root::finish()?;
-        let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
+        let surroundings = &spec.surroundings;
+        let inherited = environment::inherited(surroundings);
+        let working_directory = match surroundings.variables.as_ref().and_then(|variables| variables.get("PWD")) {
+            Some(recorded) => recorded.into(),
+            None => surroundings.seen(&std::env::current_dir().unwrap_or_else(|_| "/".into())),
+        };
+        crate::project::set_directories(spec.projects.iter().map(|path| surroundings.seen(path)).collect());
+        let hidden = root::create(&spec, directory)?;
         Ok(Sandbox {
             scenario,
-            environment,
-            inherited: environment::masked(inherited),
-            system,
+            environment: environment::with_cpu(inherited.clone()),
+            inherited: environment::masked(&inherited),
+            spec,
+            hidden,
+            working_directory,
             umask,
             images: RunImages::default(),
             cpus: 1,
@@ -156,23 +164,24 @@ impl Sandbox {
         self.environment.clone()
     }
 
-    /// Adds the images of the run in `directory`, the files that its containers mount, and the directory of its tests.
+    /// Adds the images of the run in `directory`, and the files that its containers mount.
     pub(crate) fn add_mounts(&mut self, directory: &Path) -> io::Result<()> {
-        if let Some((path, original)) = &self.scenario.test_directory {
-            let failed =
-                |error| io::Error::other(format!("cannot mount {} for the tests: {error}", original.display()));
-            files::stage_test_directory(path, original, &directory.canonicalize()?).map_err(failed)?;
-        }
         self.images = RunImages::read(directory)?;
         if self.images.0.is_empty() {
             return Ok(());
         }
-        root::bind(&cache_directory()?, IMAGE_CACHE.as_ref())?;
+        root::bind_read_only(&cache_directory()?, IMAGE_CACHE.as_ref())?;
         // A name may hold a path of this machine, on which the run must not depend.
         let mut nameless = self.images.clone();
         nameless.0.values_mut().for_each(|pinned| pinned.image.clear());
         self.add_input(RunImages::FILE, &serde_json::to_vec(&nameless)?)?;
         files::stage_mounts(&self.scenario, &directory.canonicalize()?)
+    }
+
+    /// For each bind mount of a container, its path there and the path at which other programs see its source.
+    pub(crate) fn mounted_paths(&self) -> Vec<(PathBuf, PathBuf)> {
+        let seen = |(target, source): &(PathBuf, PathBuf)| (target.clone(), self.spec.surroundings.seen(source));
+        self.scenario.targets.iter().map(seen).collect()
     }
 
     /// Writes a file to the [`RUN_DIRECTORY`].
@@ -195,12 +204,12 @@ impl Sandbox {
         unshare(CloneFlags::CLONE_NEWPID)?;
         // SAFETY: `create` has checked that this process has one thread, so the child's memory is consistent.
         let ForkResult::Parent { child } = (unsafe { fork() })? else {
-            std::process::exit(become_supervisor(output, self.cpus, supervise).unwrap_or_else(|error| {
+            std::process::exit(self.become_supervisor(output, supervise).unwrap_or_else(|error| {
                 eprintln!("duress: the supervisor failed: {error}");
                 INFRASTRUCTURE
             }))
         };
-        let code = wait_or_interrupt(child)?;
+        let (code, excess) = watch(child)?;
         let output = fs::read(root::staged(OUTPUT))?;
         let mut output = String::from_utf8_lossy(&output).replace(RUN_DIRECTORY, &directory.to_string_lossy());
         if code != 0 {
@@ -216,8 +225,11 @@ impl Sandbox {
         let _ = fs::remove_file(directory.join(GDB_SOCKET));
         let _ = fs::remove_file(directory.join(PROGRESS_FILE));
         umask(self.umask);
-        files::copy_tree(&root::staged(RUN_DIRECTORY), directory, &mut |_| Ok(true))?;
-        let mut record = self.record(code, &directory.canonicalize()?)?;
+        files::copy_tree(&root::staged(RUN_DIRECTORY), directory)?;
+        let inputs = self.inputs();
+        inputs.iter().try_for_each(|inputs| inputs.write(directory))?;
+        let mut record = self.record(code, inputs.as_ref())?;
+        record.aborted = excess.or(record.aborted);
         if self.is_preparation && code == 0 && record.side_effect.is_none() {
             record.side_effect = prepared::complete_copy(&root::staged(RUN_DIRECTORY), directory)?;
         }
@@ -225,8 +237,34 @@ impl Sandbox {
         Ok(code)
     }
 
-    /// Completes the supervisor's record with the CPU time and the machine's paths. `run` is the run's directory.
-    fn record(&self, code: i32, run: &Path) -> io::Result<SimulationRecord> {
+    /// The files of the machine that the run and its preparation have used, if it has recorded them.
+    fn inputs(&self) -> Option<Inputs> {
+        let surroundings = &self.spec.surroundings;
+        let mut inputs = Inputs::collect(surroundings, &self.hidden)?;
+        inputs.lookups.extend(self.prepared.inputs.lookups.iter().cloned());
+        inputs.reads.extend(self.prepared.inputs.reads.iter().cloned());
+        // Containers get some mounted files at paths that no volume names, as they do configs.
+        for source in self.scenario.mounts.values() {
+            inputs.add(surroundings.seen(source), true, surroundings);
+        }
+        Some(inputs)
+    }
+
+    /// The machine's path for a path of the simulation. `None` for a file that the run itself created.
+    fn on_machine(&self, path: &Path) -> Option<PathBuf> {
+        if path == Path::new(EXECUTABLE) {
+            std::env::current_exe().ok()
+        } else if let Ok(relative) = path.strip_prefix(IMAGE_CACHE) {
+            Some(cache_directory().ok()?.join(relative))
+        } else if path.starts_with(root::BASE) {
+            None
+        } else {
+            Some(self.spec.surroundings.on_machine(path))
+        }
+    }
+
+    /// Completes the supervisor's record with the CPU time and the machine's paths.
+    fn record(&self, code: i32, inputs: Option<&Inputs>) -> io::Result<SimulationRecord> {
         let written = fs::read(root::staged(RECORD)).ok().and_then(|json| serde_json::from_slice(&json).ok());
         let mut record = written.unwrap_or_else(|| {
             let reason: String = match duress_local::sandbox::interrupted() {
@@ -239,9 +277,13 @@ impl Sandbox {
             let usage = getrusage(processes)?;
             record.cpu_ns += (usage.user_time() + usage.system_time()).num_nanoseconds() as u64;
         }
-        let on_machine = |path: &Path| files::on_machine(&self.scenario, &self.system, path);
+        let on_machine = |path: &Path| self.on_machine(path);
+        let seen = |path: &PathBuf| self.spec.surroundings.seen(path);
+        record.projects = self.spec.projects.iter().map(seen).collect();
+        record.user = self.spec.surroundings.user;
         record.variables.clone_from(&self.inherited);
-        let used = record.files.values().chain(self.scenario.files.keys());
+        let sources: Vec<PathBuf> = self.spec.projects.iter().chain(self.scenario.mounts.values()).map(seen).collect();
+        let used = record.files.values().chain(inputs.into_iter().flat_map(|inputs| inputs.of_projects(&sources)));
         record.files = used.filter_map(|path| Some((path.display().to_string(), on_machine(path)?))).collect();
         for PinnedImage { image, digest } in self.images.0.values() {
             record
@@ -249,48 +291,54 @@ impl Sandbox {
                 .insert(format!("the image {image}"), UnpackedImage::in_cache(&cache_directory()?, digest).config());
         }
         record.files.extend(self.prepared.record.files.clone());
-        record.files.extend(mounted_files::list(&self.scenario, run));
         for core in &mut record.cores {
             core.executable = on_machine(&core.executable).unwrap_or_else(|| core.executable.clone());
         }
         Ok(record)
     }
-}
 
-fn become_supervisor(
-    output: File,
-    cpus: u32,
-    supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>,
-) -> io::Result<i32> {
-    root::mount_proc()?;
-    kernel::cover(cpus)?;
-    root::enter()?;
-    nix::unistd::setsid()?;
-    dup2_stdin(File::open("/dev/null")?)?;
-    dup2_stdout(&output)?;
-    dup2_stderr(output)?;
-    let limits =
-        [(Resource::RLIMIT_STACK, STACK_BYTES), (Resource::RLIMIT_CORE, 0), (Resource::RLIMIT_NOFILE, RLIM_INFINITY)];
-    for (resource, limit) in limits {
-        let hard = getrlimit(resource)?.1;
-        setrlimit(resource, limit.min(hard), hard)?;
+    fn become_supervisor(
+        &self,
+        output: File,
+        supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>,
+    ) -> io::Result<i32> {
+        root::enter(self.cpus)?;
+        // The directory may be one that this user cannot enter again. The supervisor then stays at the root.
+        let _ = std::env::set_current_dir(&self.working_directory);
+        nix::unistd::setsid()?;
+        dup2_stdin(File::open("/dev/null")?)?;
+        dup2_stdout(&output)?;
+        dup2_stderr(output)?;
+        let limits = [
+            (Resource::RLIMIT_STACK, STACK_BYTES),
+            (Resource::RLIMIT_CORE, 0),
+            (Resource::RLIMIT_NOFILE, RLIM_INFINITY),
+        ];
+        for (resource, limit) in limits {
+            let hard = getrlimit(resource)?.1;
+            setrlimit(resource, limit.min(hard), hard)?;
+        }
+        let (code, record) = supervise()?;
+        fs::write(RECORD, serde_json::to_vec(&record)?)?;
+        Ok(code)
     }
-    let (code, record) = supervise()?;
-    fs::write(RECORD, serde_json::to_vec(&record)?)?;
-    Ok(code)
 }
 
-/// Returns the supervisor's exit code. An interrupt kills it, because a simulation has nothing to heal.
-fn wait_or_interrupt(supervisor: Pid) -> io::Result<i32> {
+/// Returns the supervisor's exit code, and the limit on memory that has ended it, if any. An interrupt kills it too, because
+/// a simulation has nothing to heal.
+fn watch(supervisor: Pid) -> io::Result<(i32, Option<Abort>)> {
     let handle = PidFd::open(supervisor.as_raw() as u32)?;
-    while !handle.wait_for_exit(INTERRUPT_POLL_INTERVAL)? {
-        if duress_local::sandbox::interrupted() {
+    let mut excess = None;
+    while !handle.wait_for_exit(POLL_INTERVAL)? {
+        excess = excess.or_else(memory::excess);
+        if excess.is_some() || duress_local::sandbox::interrupted() {
             kill(supervisor, Signal::SIGKILL)?;
         }
     }
-    Ok(match waitpid(supervisor, None)? {
+    let code = match waitpid(supervisor, None)? {
         WaitStatus::Exited(_, code) => code,
         WaitStatus::Signaled(_, signal, _) => 128 + signal as i32,
         _ => INFRASTRUCTURE,
-    })
+    };
+    Ok((code, excess))
 }

@@ -6,8 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use duress_program_sim_api::{LOOKUPS_FILE, RECORD_FILE, SimulationRecord};
+use duress_program_sim_api::{RECORD_FILE, SimulationRecord};
 
+use super::inputs::Inputs;
 use super::root::{self, RUN_DIRECTORY};
 use super::{Sandbox, files};
 
@@ -19,21 +20,19 @@ const DURATION_FILE: &str = "/duress/preparation-time";
 #[derive(Debug, Default)]
 pub(crate) struct PreparationInputs {
     pub(super) record: SimulationRecord,
-    pub(crate) lookups: Vec<PathBuf>,
+    pub(super) inputs: Inputs,
 }
 
 impl Sandbox {
     /// Copies the results of the preparation in `directory`.
     pub(crate) fn add_prepared(&mut self, directory: &Path) -> io::Result<()> {
         let record: SimulationRecord = serde_json::from_slice(&fs::read(directory.join(RECORD_FILE))?)?;
-        let lookups =
-            fs::read(directory.join(LOOKUPS_FILE)).map_or(Ok(Vec::new()), |json| serde_json::from_slice(&json))?;
         let nodes = root::staged(RUN_DIRECTORY).join(NODES);
         fs::create_dir_all(&nodes)?;
-        files::copy_tree(&directory.join(NODES), &nodes, &mut |_| Ok(true))?;
+        files::copy_tree(&directory.join(NODES), &nodes)?;
         complete_copy(directory, &root::staged(RUN_DIRECTORY))?;
         fs::write(root::staged(DURATION_FILE), record.virtual_ns.to_string())?;
-        self.prepared = PreparationInputs { record, lookups };
+        self.prepared = PreparationInputs { record, inputs: Inputs::read(directory)? };
         Ok(())
     }
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::{Verdict, text};
 use duress_deploy_api::Backend;
+use duress_deploy_api::view::Surroundings;
 use duress_hunt::{Anomaly, FindingRecord, GRACE, HuntProgress};
 use duress_scenario::Scenario;
 
@@ -17,7 +18,6 @@ use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::probe::{Findings, Goal, Probe};
 use crate::hunt::store;
-use crate::program_sim::Surroundings;
 use crate::real::pool::lock;
 use crate::real::{Batch, Keep};
 use crate::replay::{Provenance, Rate, ReproHeader, Reproduction, Situation};

@@ -5,7 +5,6 @@
 mod abort;
 mod coverage;
 mod profile;
-mod relocated;
 mod timeline;
 
 use std::collections::BTreeMap;
@@ -16,7 +15,6 @@ use serde::{Deserialize, Serialize};
 pub use abort::{Abort, AbortCause};
 pub use coverage::{BlockBurst, BlockCoverage, PATCHED_CODE_EXTENSION};
 pub use profile::SharedInstruction;
-pub use relocated::{RelocatedFile, RelocatedScenario};
 pub use timeline::{TIMELINE_FILE, TimelineEntry, TimelineEvent};
 
 /// The run directory, as the simulated programs see it.
@@ -35,15 +33,17 @@ pub const TRACE_FILE: &str = "trace.log";
 /// The Unix socket of [`SimulationOptions::gdb`]. It exists while the run waits for gdb.
 pub const GDB_SOCKET: &str = "gdb.sock";
 
-/// The paths of the machine that the programs have looked up, as a list in JSON.
+/// The paths outside the run that the programs have looked up, as a list in JSON. They are as the programs saw them, except
+/// that a file in a container's mount has the path of its source.
 pub const LOOKUPS_FILE: &str = "lookups.json";
+/// The existing files among those that the programs have opened or executed, without links in their paths.
+pub const READS_FILE: &str = "reads.json";
 /// One line that says how a [preparation](SimulationOptions::is_preparation) has used the cache of prepared disks.
 pub const CACHE_NOTE_FILE: &str = "cache.txt";
 /// Stands for the value of a variable that holds a credential.
 pub const HIDDEN_VALUE: &str = "***";
 
-/// The options of a run. Only [`surroundings`](Self::surroundings), [`moved_trap`](Self::moved_trap) and
-/// [`prepared`](Self::prepared) can change its course.
+/// The options of a run. Only [`moved_trap`](Self::moved_trap) and [`prepared`](Self::prepared) can change its course.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct SimulationOptions {
@@ -73,20 +73,23 @@ pub struct SimulationOptions {
     pub callers: bool,
     /// Whether to look for [`SharedInstruction`]s, after the first `preempt` fault. An isolated run never does.
     pub profile: bool,
-    /// Whether to write [`LOOKUPS_FILE`].
+    /// Whether to write [`LOOKUPS_FILE`] and [`READS_FILE`], which makes lookups slower. An isolated run always does.
     pub lookups: bool,
     /// Whether the run only prepares the nodes' directories. Its record then names any other effect.
     pub is_preparation: bool,
     /// The directory of such a run, from whose results this one starts.
     pub prepared: Option<PathBuf>,
-    /// The inputs that a replay takes from the recorded run.
-    pub surroundings: Surroundings,
 }
 
 impl SimulationOptions {
     /// Whether the run stores its events.
     pub fn records_events(&self) -> bool {
         self.events || self.trace
+    }
+
+    /// Whether the run writes [`LOOKUPS_FILE`] and [`READS_FILE`].
+    pub fn records_lookups(&self) -> bool {
+        self.lookups || self.is_preparation || self.is_isolated()
     }
 
     /// Whether every call stops, so that programs cannot reach the simulator's state.
@@ -104,16 +107,6 @@ pub struct MovedTrap {
     pub host: String,
     /// The trap holds the next call that changes a file, once the host has completed this many.
     pub after_calls: u64,
-}
-
-/// The inputs of a run that otherwise come from the machine.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default)]
-pub struct Surroundings {
-    /// The values of inherited variables that are not set.
-    pub variables: BTreeMap<String, String>,
-    /// The directory that takes the place of the machine's root. `PATH` then comes from [`variables`](Self::variables).
-    pub root: Option<PathBuf>,
 }
 
 /// A process of a node.
@@ -171,12 +164,19 @@ pub struct SimulationRecord {
     pub stopped: bool,
     /// The core dumps that were written.
     pub cores: Vec<CoreDump>,
-    /// The binaries, libraries and scripts in use: from the path that the programs saw to the path on this machine.
+    /// The binaries and libraries in use, and the project's files in [`READS_FILE`]: from the path that the programs saw to
+    /// the path on this machine.
     pub files: BTreeMap<String, PathBuf>,
+    /// The directories of the project, as the programs saw them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub projects: Vec<PathBuf>,
+    /// The user and group ID of the programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<(u32, u32)>,
     /// Present if the run had [`SimulationOptions::coverage`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocks: Option<BlockCoverage>,
-    /// The inherited variables. A credential has the [`HIDDEN_VALUE`].
+    /// The variables of the programs. A credential has the [`HIDDEN_VALUE`].
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub variables: BTreeMap<String, String>,
     /// The events that have sprung traps on calls or on code.

@@ -1,5 +1,5 @@
 //! Runs a server in its own user, network, PID, IPC and mount namespaces. It can bind any address and reach none
-//! outside, and all of its processes end with it.
+//! outside, changes no file outside its directory, and all of its processes end with it.
 #![expect(unsafe_code, reason = "namespaces are entered between fork and exec")]
 
 use std::ffi::CStr;
@@ -42,7 +42,9 @@ pub(crate) fn command(program: impl AsRef<Path>, directory: &Path) -> Command {
 
 /// Runs a [`command`] until it exits, or until `is_ready` accepts its output so far.
 pub(crate) fn run(mut command: Command, is_ready: impl Fn(&str) -> bool) -> io::Result<Outcome> {
-    let path = command.get_current_dir().ok_or(io::ErrorKind::NotFound)?.join("output");
+    let directory = command.get_current_dir().ok_or(io::ErrorKind::NotFound)?.to_owned();
+    let path = directory.join("output");
+    duress_view::confine(&mut command, &[directory])?;
     let output = File::create(&path)?;
     let maps = [geteuid().as_raw(), getegid().as_raw()].map(|id| format!("{NOBODY} {id} 1"));
     // SAFETY: `enter` only makes system calls.

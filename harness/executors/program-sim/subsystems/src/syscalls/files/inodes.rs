@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use duress_program_sim_api::RUN_DIRECTORY;
 use duress_supervisor::{Host, Pid};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
@@ -103,8 +104,8 @@ pub(super) struct Inodes {
     own_mounts: BTreeSet<String>,
     /// The real device of each container's `/proc`, by its PID 1.
     private_procs: BTreeMap<Pid, u64>,
-    /// The real devices of the sandbox's root, of `/proc` and of all memfds.
-    pub(super) sandbox_device: u64,
+    /// The real devices of the run directory, of `/proc` and of all memfds.
+    pub(super) run_device: u64,
     pub(super) proc_device: u64,
     pub(super) memfd_device: u64,
     /// The network numbers its own sockets.
@@ -122,7 +123,7 @@ impl Inodes {
             inode_ranges: 0,
             own_mounts: BTreeSet::new(),
             private_procs: BTreeMap::new(),
-            sandbox_device: device("/"),
+            run_device: device(RUN_DIRECTORY),
             proc_device: device("/proc"),
             memfd_device: memfd.map_or(0, |file| file.id.0),
             sockets,
@@ -204,10 +205,10 @@ impl Inodes {
         self.devices.insert(device, Device { container: Some((id, layer)), ..previous });
     }
 
-    /// Whether the new data of a real device goes to a tmpfs.
+    /// Whether the new data of a real device may go to a tmpfs, as that of the machine's own directories does.
     pub(super) fn writes_to_memory(&mut self, real: u64) -> bool {
         let layer = self.devices.get(&real).and_then(|device| Some(device.container.as_ref()?.1));
-        self.device(layer.unwrap_or(real)).1 == FileSystem::Memory
+        self.device(layer.unwrap_or(real)).1 != FileSystem::Fuse
     }
 
     /// The ID of the first mount of a virtual device.

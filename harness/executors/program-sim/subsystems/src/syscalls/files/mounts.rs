@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use duress_deploy_api::guest::paths;
+use duress_program_sim_api::RUN_DIRECTORY;
 use duress_supervisor::{Context, Tid};
 
 use crate::syscalls::containers::Containers;
@@ -85,7 +86,8 @@ pub(super) fn visible(View { tid, is_container }: View, own: &BTreeSet<String>) 
             ("/", _) => FileSystem::Root,
             ("/proc" | "/proc/sys", _) => FileSystem::Proc,
             ("/sys", _) => FileSystem::Sys,
-            ("/dev/shm" | "/duress/home" | "/duress/run" | "/tmp", "tmpfs") => FileSystem::Memory,
+            ("/dev/shm" | RUN_DIRECTORY, "tmpfs") => FileSystem::Memory,
+            ("/dev/shm", _) if !is_container => FileSystem::Memory,
             (_, "tmpfs") if own.contains(point) || is_volume(point) => FileSystem::Memory,
             (_, "fuse.duress") => FileSystem::Fuse,
             _ if is_volume(point) => FileSystem::Root,

@@ -56,7 +56,7 @@ pub(super) fn stat(
     };
     let mut file = match inodes.is_proc(real.device) {
         true => in_proc(real, inodes, kernel_path.or_else(|| path.absolute(cx)).unwrap_or_default().as_ref(), owner),
-        false => rewrite(real, inodes, &path.name, owner),
+        false => rewrite(real, inodes, &path.name, containers.contains(call.host), owner),
     };
     containers.complete(call, &real, &mut file);
     if call.number != libc::SYS_statx {
@@ -118,14 +118,17 @@ fn in_proc(real: Stat, inodes: &mut Inodes, path: &Path, owner: [u32; 2]) -> Sta
     Stat { device, inode, links, owner, block_size: 1024, times: [boot_time(); 3], ..real }
 }
 
-fn rewrite(real: Stat, inodes: &mut Inodes, name: &Path, owner: [u32; 2]) -> Stat {
+fn rewrite(real: Stat, inodes: &mut Inodes, name: &Path, is_container: bool, owner: [u32; 2]) -> Stat {
     let id = (real.device, real.inode);
     let (device, inode) = inodes.translate(id);
     let is_in_memory = inodes.device(real.device).1 == FileSystem::Memory;
-    // Python recompiles a module at every start if the source's time differs from the one in its bytecode file. The
-    // scenario's files are fresh copies in the sandbox.
-    let keeps_time =
-        name.extension().is_some_and(|extension| extension == "py") && real.device != inodes.sandbox_device;
+    // Build tools and caches compare the times of the machine's files, as Python does for its bytecode.
+    let is_machine_file = real.mode & libc::S_IFMT == libc::S_IFREG
+        && ![inodes.run_device, inodes.memfd_device].contains(&real.device)
+        && !matches!(inodes.device(real.device).1, FileSystem::Fuse | FileSystem::Proc | FileSystem::Sys);
+    // The times in an image show when it was unpacked, so a container keeps only those that Python needs.
+    let is_python = name.extension().is_some_and(|extension| extension == "py");
+    let keeps_time = is_machine_file && (!is_container || is_python);
     let initial = if keeps_time { real.times[1] } else { boot_time() };
     let file = inodes.get(id);
     let times = [file.accessed, file.modified, file.changed].map(|time| time.unwrap_or(initial));

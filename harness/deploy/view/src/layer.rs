@@ -1,7 +1,7 @@
-//! Decides whether a file system can hold the writable layer of a container.
+//! Decides whether a file system can hold the writable layer of an overlay.
 //!
 //! overlayfs marks directories with extended attributes. It also mounts without them, but then fails with `EIO` when a
-//! program removes or replaces a directory of the image. tmpfs has them since Linux 6.6.
+//! program removes or replaces a directory of a lower layer. tmpfs has them since Linux 6.6.
 
 use std::fs::File;
 use std::io;
@@ -11,8 +11,9 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::sys::statfs::{NFS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC, fstatfs};
 
+/// Whether the file system of `directory` can hold the upper layer of an overlay.
 #[expect(unsafe_code, reason = "nix has no extended attributes")]
-pub(crate) fn can_hold_layer(directory: &Path) -> io::Result<bool> {
+pub fn can_hold_layer(directory: &Path) -> io::Result<bool> {
     let directory = File::open(directory)?;
     if [NFS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC].contains(&fstatfs(&directory)?.filesystem_type()) {
         return Ok(false);

@@ -1,0 +1,111 @@
+//! Notices when a file that the runs of a hunt read changes, after which their results are not comparable.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::{Duration, Instant, SystemTime};
+
+use duress_deploy_api::view::Surroundings;
+use duress_scenario::Scenario;
+
+use super::pool::lock;
+use crate::program_sim::{LOOKUPS_FILE, READS_FILE};
+use crate::{RunDir, files};
+
+/// A Python project has thousands of files, so the check after a valid run is skipped if the last one is this recent.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The part of a file's state that a run has depended on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Version {
+    Missing,
+    /// The programs have only looked the path up.
+    Exists,
+    Contents {
+        length: u64,
+        modified: (i64, i64),
+    },
+}
+
+impl Version {
+    fn of(path: &Path, is_read: bool) -> Version {
+        match path.metadata() {
+            Err(_) => Version::Missing,
+            Ok(_) if !is_read => Version::Exists,
+            Ok(file) => Version::Contents { length: file.len(), modified: (file.mtime(), file.mtime_nsec()) },
+        }
+    }
+}
+
+#[derive(Default)]
+struct State {
+    /// By the machine's path and by whether programs have read the file.
+    versions: BTreeMap<(PathBuf, bool), Version>,
+    last_check: Option<Instant>,
+    changed: Option<PathBuf>,
+}
+
+/// The files that the runs of one batch have used.
+pub(super) struct WatchedFiles {
+    /// A time before the first run.
+    began: SystemTime,
+    state: Mutex<State>,
+}
+
+impl WatchedFiles {
+    pub(super) fn new() -> WatchedFiles {
+        WatchedFiles { began: SystemTime::now(), state: Mutex::default() }
+    }
+
+    /// Whether no run has shown its files yet.
+    pub(super) fn is_empty(&self) -> bool {
+        lock(&self.state).versions.is_empty()
+    }
+
+    /// Adds the files of a finished run, and returns a file of any run that has changed.
+    pub(super) fn find_change(
+        &self,
+        run: &RunDir,
+        scenario: &Scenario,
+        surroundings: &Surroundings,
+        is_valid: bool,
+    ) -> Option<PathBuf> {
+        let mut used = BTreeSet::new();
+        for (name, is_read) in [(LOOKUPS_FILE, false), (READS_FILE, true)] {
+            let paths: Vec<PathBuf> = files::read_json(&run.path().join(name)).unwrap_or_default();
+            used.extend(paths.iter().map(|seen| (surroundings.on_machine(seen), is_read)));
+        }
+        // The programs themselves change these.
+        let kept: Vec<PathBuf> =
+            scenario.keep.iter().flat_map(|path| path.canonicalize().into_iter().chain([path.clone()])).collect();
+        used.retain(|(path, _)| !kept.iter().any(|kept| path.starts_with(kept)));
+
+        let mut state = lock(&self.state);
+        for (path, is_read) in used {
+            if state.versions.contains_key(&(path.clone(), is_read)) {
+                continue;
+            }
+            if is_read && self.is_newer(&path) {
+                state.changed.get_or_insert(path.clone());
+            }
+            let version = Version::of(&path, is_read);
+            state.versions.insert((path, is_read), version);
+        }
+        if state.changed.is_none()
+            && !(is_valid && state.last_check.is_some_and(|last| last.elapsed() < CHECK_INTERVAL))
+        {
+            let changed =
+                state.versions.iter().find(|((path, is_read), version)| Version::of(path, *is_read) != **version);
+            state.changed = changed.map(|((path, _), _)| path.clone());
+            state.last_check = Some(Instant::now());
+        }
+        state.changed.clone()
+    }
+
+    /// Whether a file has been written since the first run began. A time in the future shows nothing.
+    fn is_newer(&self, path: &Path) -> bool {
+        let modified = path.metadata().and_then(|file| file.modified());
+        modified.is_ok_and(|time| (self.began..=SystemTime::now()).contains(&time))
+    }
+}
