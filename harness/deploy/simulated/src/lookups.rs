@@ -9,7 +9,7 @@ use duress_program_sim_api::RUN_DIRECTORY;
 use duress_subsystems::syscalls::Containers;
 use duress_supervisor::{Call, Context, Errno, Host, Outcome, Pid, Rule, Subsystem};
 
-use crate::sandbox::{NAMED_PATHS, NamedPaths};
+use crate::sandbox::{NAMED_PATHS, NamedPaths, Use};
 
 /// The calls whose first argument is a path. All of them stop in every run.
 #[rustfmt::skip]
@@ -41,45 +41,50 @@ impl Lookups {
         Lookups { containers, mounts, follows_links, paths: NamedPaths::new(), paths_in_run: 0 }
     }
 
-    fn add(&mut self, host: Host, path: &Path, is_read: bool) {
+    fn add(&mut self, host: Host, path: &Path, usage: Use) {
         if self.containers.contains(host) {
             let mut sources = Vec::new();
             for (target, source) in &self.mounts {
                 sources
                     .extend(path.strip_prefix(target).map(|inside| source.iter().chain(inside).collect::<PathBuf>()));
             }
-            sources.iter().for_each(|source| self.record(source, is_read));
+            sources.iter().for_each(|source| self.record(source, usage));
             return;
         }
-        self.record(path, is_read);
+        self.record(path, usage);
         if self.follows_links
             && !path.starts_with("/proc")
             && let Some(resolved) = resolve(path)
         {
-            self.record(&resolved, is_read);
+            self.record(&resolved, usage);
         }
     }
 
-    fn record(&mut self, path: &Path, is_read: bool) {
+    fn record(&mut self, path: &Path, usage: Use) {
         let (name, is_in_run) = (path.to_string_lossy(), path.starts_with(RUN_DIRECTORY));
         let has_room = self.paths.len() < MAX_PATHS && !(is_in_run && self.paths_in_run >= MAX_PATHS_IN_RUN);
-        if let Some(was_read) = self.paths.get_mut(&*name) {
-            *was_read |= is_read;
+        if let Some(earlier) = self.paths.get_mut(&*name) {
+            *earlier = usage.max(*earlier);
         } else if has_room && path.is_absolute() {
-            self.paths.insert(name.into(), is_read);
+            self.paths.insert(name.into(), usage);
             self.paths_in_run += usize::from(is_in_run);
         }
     }
 }
 
-/// Whether a call can show the contents of its file.
-fn is_read(call: &Call) -> bool {
+fn usage(call: &Call) -> Use {
     let flags = match call.number {
         libc::SYS_open => call.args[1] as i32,
         libc::SYS_openat => call.args[2] as i32,
-        number => return number == libc::SYS_execve,
+        libc::SYS_execve => return Use::Read,
+        _ => return Use::Lookup,
     };
-    flags & libc::O_ACCMODE != libc::O_WRONLY && flags & (libc::O_PATH | libc::O_TRUNC) == 0
+    match flags & libc::O_ACCMODE {
+        _ if flags & (libc::O_PATH | libc::O_TRUNC) != 0 => Use::Lookup,
+        libc::O_RDONLY => Use::Read,
+        libc::O_RDWR => Use::Update,
+        _ => Use::Lookup,
+    }
 }
 
 /// Follows the links in the part of a path that exists.
@@ -129,7 +134,7 @@ impl Subsystem for Lookups {
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         if let Some(path) = named_path(cx, call) {
-            self.add(call.host, &path, is_read(call));
+            self.add(call.host, &path, usage(call));
         }
         Ok(Outcome::Next)
     }
@@ -141,7 +146,7 @@ impl Subsystem for Lookups {
         let program = PathBuf::from(OsString::from_vec(program.into()));
         let executable = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
         for path in [program, executable, "/lib64/ld-linux-x86-64.so.2".into()] {
-            self.add(cx.host(pid), &path, true);
+            self.add(cx.host(pid), &path, Use::Read);
         }
     }
 

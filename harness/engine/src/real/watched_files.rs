@@ -10,6 +10,7 @@ use duress_deploy_api::view::Surroundings;
 use duress_scenario::Scenario;
 
 use super::pool::lock;
+use super::view;
 use crate::program_sim::{LOOKUPS_FILE, READS_FILE};
 use crate::{RunDir, files};
 
@@ -80,6 +81,10 @@ impl WatchedFiles {
         let kept: Vec<PathBuf> =
             scenario.keep.iter().flat_map(|path| path.canonicalize().into_iter().chain([path.clone()])).collect();
         used.retain(|(path, _)| !kept.iter().any(|kept| path.starts_with(kept)));
+
+        // Elsewhere, as in `/tmp` and in caches, the files of other programs come and go.
+        let projects = view::projects(scenario);
+        used.retain(|(path, is_read)| *is_read || projects.iter().any(|project| path.starts_with(project)));
 
         let mut state = lock(&self.state);
         for (path, is_read) in used {

@@ -9,11 +9,12 @@ use duress_supervisor::Pid;
 use crate::project::has_own_code;
 use crate::sandbox::RUN_DIRECTORY;
 
-/// Interpreters, virtual machines, and the tools of start-up scripts. Their libraries are left out too.
+/// Interpreters, virtual machines, and the tools of start-up scripts and builds. Their libraries are left out too.
 const PROGRAMS: &str = "python pypy perl ruby node nodejs deno bun java beam erlexec php lua luajit tclsh dotnet mono \
     sh ash bash dash ksh zsh busybox coreutils awk gawk mawk basename cat chmod chown cp curl cut date dd dirname echo env \
     expr find flock grep head hostname id ln ls mkdir mktemp mv nice nohup od printf readlink realpath rm sed seq setpriv \
-    setsid sleep sort stat stdbuf sync tail tee test timeout touch tr uname unshare wc xargs";
+    setsid sleep sort stat stdbuf sync tail tee test timeout touch tr uname unshare wc xargs \
+    cargo git go make rustc rustdoc rustup";
 
 /// Language runtimes, allocators, sanitizers, and libraries for the system, text, compression and cryptography.
 const LIBRARIES: &str = "ld libc libm libmvec libdl librt libpthread libutil libresolv libnsl libnss libgcc libstdc++ \

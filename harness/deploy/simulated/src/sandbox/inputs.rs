@@ -7,6 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use duress_deploy_api::view::Surroundings;
 use duress_program_sim_api::{LOOKUPS_FILE, READS_FILE};
+use serde::{Deserialize, Serialize};
 
 use super::root::{BASE, RUN_DIRECTORY, staged};
 
@@ -19,8 +20,19 @@ const GENERATED: [&str; 6] = [BASE, "/dev", "/etc/hosts", "/etc/resolv.conf", "/
 /// The fingerprint of a run lists this many files of the project, and every repro includes it.
 const MAX_LISTED_FILES: usize = 200;
 
-/// For each absolute path that a program has named, whether it has also opened or executed it.
-pub(crate) type NamedPaths = BTreeMap<String, bool>;
+/// The closest use of each absolute path that a program has named.
+pub(crate) type NamedPaths = BTreeMap<String, Use>;
+
+/// A program's use of a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub(crate) enum Use {
+    /// It cannot have seen the contents.
+    Lookup,
+    /// It has opened the file for reading, or executed it.
+    Read,
+    /// It has opened the file for reading and writing.
+    Update,
+}
 
 /// The files of the machine on which a run has depended, by the paths that its programs saw.
 #[derive(Debug, Default)]
@@ -51,16 +63,23 @@ impl Inputs {
     }
 
     /// The inputs of the simulation that has just ended. `None` unless it has recorded them.
-    pub(super) fn collect(surroundings: &Surroundings, hidden: &BTreeSet<PathBuf>) -> Option<Inputs> {
+    pub(super) fn collect(
+        surroundings: &Surroundings,
+        projects: &[PathBuf],
+        hidden: &BTreeSet<PathBuf>,
+    ) -> Option<Inputs> {
         let named: NamedPaths = serde_json::from_slice(&fs::read(staged(NAMED_PATHS)).ok()?).ok()?;
         let mut inputs = Inputs::default();
-        for (path, is_read) in named {
+        for (path, usage) in named {
             let path: PathBuf = Path::new(&path).components().collect();
             let path = if path.starts_with(RUN_DIRECTORY) { link_target(&path).unwrap_or(path) } else { path };
             let leaves_its_place = path.components().any(|part| part == Component::ParentDir);
             if is_generated(&path) && (path.starts_with(BASE) || !leaves_its_place) {
                 continue;
             }
+            // Outside the project, such a file is the state of a tool, which every native use of that tool changes.
+            let is_read =
+                usage == Use::Read || usage == Use::Update && projects.iter().any(|one| path.starts_with(one));
             if !hidden.iter().any(|place| path.starts_with(place)) {
                 inputs.add(path, is_read, surroundings);
             }

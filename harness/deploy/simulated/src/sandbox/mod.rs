@@ -43,7 +43,7 @@ use parking_lot::Mutex;
 pub(crate) use disk_cache::prepare_cached;
 pub(crate) use environment::CPU_VARIABLES;
 use inputs::Inputs;
-pub(crate) use inputs::{NAMED_PATHS, NamedPaths};
+pub(crate) use inputs::{NAMED_PATHS, NamedPaths, Use};
 use prepared::PreparationInputs;
 pub(crate) use prepared::wait_for_preparation;
 pub use relocate::RelocatedScenario;
@@ -240,7 +240,7 @@ impl Sandbox {
     /// The files of the machine that the run and its preparation have used, if it has recorded them.
     fn inputs(&self) -> Option<Inputs> {
         let surroundings = &self.spec.surroundings;
-        let mut inputs = Inputs::collect(surroundings, &self.hidden)?;
+        let mut inputs = Inputs::collect(surroundings, &self.sources(), &self.hidden)?;
         inputs.lookups.extend(self.prepared.inputs.lookups.iter().cloned());
         inputs.reads.extend(self.prepared.inputs.reads.iter().cloned());
         // Containers get some mounted files at paths that no volume names, as they do configs.
@@ -248,6 +248,12 @@ impl Sandbox {
             inputs.add(surroundings.seen(source), true, surroundings);
         }
         Some(inputs)
+    }
+
+    /// The directories of the project and the sources of mounts, as programs see them.
+    fn sources(&self) -> Vec<PathBuf> {
+        let sources = self.spec.projects.iter().chain(self.scenario.mounts.values());
+        sources.map(|path| self.spec.surroundings.seen(path)).collect()
     }
 
     /// The machine's path for a path of the simulation. `None` for a file that the run itself created.
@@ -282,7 +288,7 @@ impl Sandbox {
         record.projects = self.spec.projects.iter().map(seen).collect();
         record.user = self.spec.surroundings.user;
         record.variables.clone_from(&self.inherited);
-        let sources: Vec<PathBuf> = self.spec.projects.iter().chain(self.scenario.mounts.values()).map(seen).collect();
+        let sources = self.sources();
         let used = record.files.values().chain(inputs.into_iter().flat_map(|inputs| inputs.of_projects(&sources)));
         record.files = used.filter_map(|path| Some((path.display().to_string(), on_machine(path)?))).collect();
         for PinnedImage { image, digest } in self.images.0.values() {
