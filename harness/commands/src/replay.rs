@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use duress_deploy_api::view::Surroundings;
 use duress_engine::replay::cluster::ClusterReplay;
 use duress_engine::replay::{ReplayPlan, ReplayPlanner};
 use duress_engine::scenario::describe;
@@ -153,8 +152,7 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
         println!("\n{summary}");
     }
     let repro = (scenario, Anomaly { checker: property.name().into(), signature: String::new() });
-    let provenance = (&replay.provenance, Surroundings::default());
-    let report = follow_up.map(|runs| runs.run(repro, replay.backend, provenance, args)).transpose()?;
+    let report = follow_up.map(|runs| runs.run(repro, replay.backend, &replay.provenance, args)).transpose()?;
     let conclusion = verdict.map(|verdict| Conclusion::new(verdict, report, args));
     if args.json {
         let mut result = json::ReplayOutput {

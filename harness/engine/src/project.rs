@@ -131,6 +131,13 @@ impl Project {
         Ok(())
     }
 
+    /// The directories that stand for the recorded checkout in a replay of `yaml`, top first. The recorded one lends the
+    /// files that the scenario names and `checkout` lacks.
+    pub fn layers(&self, yaml: &str, checkout: &Project) -> Vec<PathBuf> {
+        let is_borrowed = !moved(yaml, &self.root, &checkout.root).1.is_empty();
+        [checkout.root.clone()].into_iter().chain(is_borrowed.then(|| self.root.clone())).collect()
+    }
+
     fn other_checkout(&self, starts: &[PathBuf]) -> Option<Project> {
         self.find(starts).filter(|checkout| checkout.root != self.root)
     }
@@ -141,6 +148,14 @@ pub fn default_starts(file: &Path) -> Vec<PathBuf> {
     let current = std::env::current_dir().and_then(|path| path.canonicalize());
     let own = file.canonicalize().ok().and_then(|file| Some(file.parent()?.to_owned()));
     current.into_iter().chain(own).collect()
+}
+
+/// Whether a package manager fills this directory, so that each checkout installs its own.
+pub fn is_dependency_directory(directory: &Path) -> bool {
+    const NAMES: [&str; 4] = ["__pypackages__", "bower_components", "node_modules", "vendor/bundle"];
+    // These mark the environments of Python and conda, and the packages of Composer.
+    const MARKERS: [&str; 3] = ["pyvenv.cfg", "conda-meta", "composer/installed.json"];
+    NAMES.iter().any(|name| directory.ends_with(name)) || MARKERS.iter().any(|name| directory.join(name).exists())
 }
 
 /// Whether a scenario file was stored by a run or a hunt, and not written by a user.
@@ -161,24 +176,39 @@ pub fn move_paths(engine: &Engine, yaml: &str, old: &Path, new: &Path) -> String
 /// The scenario with its paths moved, and the paths that have stayed.
 fn moved(yaml: &str, old: &Path, new: &Path) -> (String, BTreeSet<String>) {
     let mut kept = BTreeSet::new();
-    let (Ok(mut scenario), Some(old), Some(new)) = (duress_yaml::from_str::<Value>(yaml), old.to_str(), new.to_str())
-    else {
-        return (yaml.into(), kept);
-    };
-    move_in_value(&mut scenario, (old, new), &mut kept);
-    (serde_yaml::to_string(&scenario).unwrap_or_else(|_| yaml.into()), kept)
+    let text = replace_paths(yaml, old, &mut |inside| {
+        let [original, counterpart] = [old, new].map(|root| root.join(inside));
+        if original.exists() && !counterpart.exists() {
+            kept.insert(original.display().to_string());
+            return None;
+        }
+        Some(new.into())
+    });
+    (text, kept)
 }
 
-fn move_in_value(value: &mut Value, roots: (&str, &str), kept: &mut BTreeSet<String>) {
+/// Receives the rest of a path that leads into a directory. Returns the replacement of that directory, if there is one.
+pub type Replacement<'a> = dyn FnMut(&Path) -> Option<PathBuf> + 'a;
+
+/// Replaces the start of the paths in a scenario that lead into the directory `old`.
+pub fn replace_paths(yaml: &str, old: &Path, replacement: &mut Replacement<'_>) -> String {
+    let (Ok(mut scenario), Some(old)) = (duress_yaml::from_str::<Value>(yaml), old.to_str()) else {
+        return yaml.into();
+    };
+    replace_in_value(&mut scenario, old, replacement);
+    serde_yaml::to_string(&scenario).unwrap_or_else(|_| yaml.into())
+}
+
+fn replace_in_value(value: &mut Value, old: &str, replacement: &mut Replacement<'_>) {
     match value {
-        Value::String(text) => *text = move_in_text(text, roots, kept),
-        Value::Sequence(items) => items.iter_mut().for_each(|item| move_in_value(item, roots, kept)),
-        Value::Mapping(fields) => fields.values_mut().for_each(|field| move_in_value(field, roots, kept)),
+        Value::String(text) => *text = replace_in_text(text, old, replacement),
+        Value::Sequence(items) => items.iter_mut().for_each(|item| replace_in_value(item, old, replacement)),
+        Value::Mapping(fields) => fields.values_mut().for_each(|field| replace_in_value(field, old, replacement)),
         _ => {}
     }
 }
 
-fn move_in_text(text: &str, (old, new): (&str, &str), kept: &mut BTreeSet<String>) -> String {
+fn replace_in_text(text: &str, old: &str, replacement: &mut Replacement<'_>) -> String {
     let is_separator = |c: char| c.is_whitespace() || "\"'`=:;,|&<>()[]{}".contains(c);
     let (mut moved, mut done) = (String::new(), 0);
     for (start, _) in text.match_indices(old) {
@@ -191,12 +221,8 @@ fn move_in_text(text: &str, (old, new): (&str, &str), kept: &mut BTreeSet<String
         // A value that is only a path may contain separators.
         let inside =
             if start == 0 && Path::new(text).exists() { rest } else { rest.split(is_separator).next().unwrap_or("") };
-        let [original, counterpart] = [old, new].map(|root| format!("{root}{inside}"));
-        if Path::new(&original).exists() && !Path::new(&counterpart).exists() {
-            kept.insert(original);
-            continue;
-        }
-        moved.extend([&text[done..start], new]);
+        let Some(new) = replacement(inside.trim_start_matches('/').as_ref()) else { continue };
+        moved.extend([&text[done..start], &new.to_string_lossy()]);
         done = start + old.len();
     }
     moved + &text[done..]

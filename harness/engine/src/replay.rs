@@ -17,6 +17,10 @@ mod provenance;
 mod report;
 mod reproduction;
 mod source;
+#[cfg(feature = "run")]
+pub mod surroundings;
+#[cfg(feature = "run")]
+mod variables;
 
 pub use exact::{ReplayOptions, replay};
 pub use header::ReproHeader;
@@ -27,3 +31,5 @@ pub use provenance::Provenance;
 pub use report::{NearbyReport, ReplayReport};
 pub use reproduction::{Rate, Reproduction, Situation, TargetOrigin};
 pub use source::{ReproSource, finding_in, parse, runs_programs, stored_simulation};
+#[cfg(feature = "run")]
+pub use variables::VariableSearch;

@@ -14,6 +14,23 @@ pub(crate) struct BundleOutput {
     pub(crate) files: Vec<FileRow>,
     /// The names of the masked values.
     pub(crate) masked: Vec<String>,
+    /// The result of replaying the bundle. Null with `--dry-run`, and unless it holds a finding in simulated programs.
+    pub(crate) replay: Option<BundleReplay>,
+}
+
+/// The result of replaying a new bundle.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum BundleReplay {
+    /// The replay had the events and the output of the recorded run.
+    Exact,
+    /// The replay had the recorded violation in another run.
+    Differs,
+    /// The replay lacked the recorded violation.
+    Missed,
+    /// The run was made elsewhere, and `--allow-programs` was not given.
+    NotAllowed,
 }
 
 /// A file in a bundle.

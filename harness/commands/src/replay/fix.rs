@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
-use duress_deploy_api::view::Surroundings;
 use duress_engine::hunt::{FixAnswer, FixCheck, FixReport, Goal};
 use duress_engine::replay::Provenance;
 use duress_engine::scenario::duration;
@@ -56,7 +55,7 @@ impl FollowUp {
         self,
         (scenario, anomaly): (&Scenario, Anomaly),
         backend: &dyn Backend,
-        (provenance, surroundings): (&Provenance, Surroundings),
+        provenance: &Provenance,
         args: &ReplayArgs,
     ) -> Result<FixReport, Failure> {
         let FollowUp { goal, time } = self;
@@ -65,7 +64,7 @@ impl FollowUp {
         }
         let progress = Arc::<HuntProgress>::default();
         let _spinner = (!args.json).then(|| hunt::live::spinner(Arc::clone(&progress)));
-        let check = FixCheck { scenario, anomaly, backend, provenance, surroundings, goal, time, out: &args.out };
+        let check = FixCheck { scenario, anomaly, backend, provenance, goal, time, out: &args.out };
         check.run(engine(), &progress, &hunt::live::interrupt_on_signal)
     }
 }

@@ -69,7 +69,8 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
         follow_up.get_or_insert(FollowUp::search(SEARCH_AFTER_UPGRADE));
     }
     let backend = real::backend(engine(), SIM)?;
-    let batch = Batch::new(engine(), backend, &args.out, None, Keep::Histories).within(repro.surroundings.clone());
+    let batch =
+        Batch::new(engine(), backend, &args.out, None, Keep::Histories).within(repro.provenance.surroundings.clone());
     hunt::live::interrupt_on_signal(batch.interrupter())?;
     if !args.json {
         println!("{}, simulated\n{}\n", describe(scenario), repro.provenance.description());
@@ -117,8 +118,7 @@ pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode
             println!("{}Replay: {}", if args.check_fix { "" } else { "\n" }, replay.summary(repro));
         }
     }
-    let provenance = (&repro.provenance, repro.surroundings.clone());
-    let report = follow_up.map(|(runs, anomaly)| runs.run((scenario, anomaly), backend, provenance, args));
+    let report = follow_up.map(|(runs, anomaly)| runs.run((scenario, anomaly), backend, &repro.provenance, args));
     let conclusion = Conclusion::new(verdict, report.transpose()?, args);
     if args.json {
         let mut output = output(repro, &replay, &record, args);

@@ -22,5 +22,5 @@ mod tree;
 
 pub use cache::{Cache, Progress};
 pub use engine::{name_in_engine, provide_in_engine};
-pub use save::{SavedImage, save_files};
+pub use save::SavedImage;
 pub use stream::OVER_LIMIT;

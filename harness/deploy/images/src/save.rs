@@ -2,12 +2,10 @@
 //!
 //! The cache does not keep the original bytes of a layer. A saved image has the same files, but another digest.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufWriter, Seek, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 use duress_containers::Digest;
@@ -15,11 +13,8 @@ use serde_json::{Value, json};
 use tar::{Builder, EntryType, Header};
 
 use crate::layer::{self, Attributes, Kind, Name};
-use crate::source::{ARCHITECTURE, parse};
+use crate::source::parse;
 use crate::stream::{Hashed, MAX_IMAGE_BYTES, digest};
-
-/// Linux's limit on the symbolic links in one path.
-const MAX_LINKS: usize = 40;
 
 /// An image that has been written to an archive.
 pub struct SavedImage {
@@ -108,56 +103,4 @@ pub(crate) fn image(config: &[u8], directories: &[PathBuf], archive: &Path) -> i
         layers.push(writer.finish()?);
     }
     write_archive(parse("the configuration", config)?, layers, archive)
-}
-
-/// Saves these absolute paths of this machine as an image, with the directories and links that lead to them. Returns the
-/// files that are left out, because only some users may read them.
-pub fn save_files(paths: &[PathBuf], archive: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut reached = BTreeSet::new();
-    for path in paths {
-        follow(path, &mut reached);
-    }
-    let (mut writer, mut private) = (LayerWriter::new()?, Vec::new());
-    for path in reached {
-        let metadata = path.symlink_metadata()?;
-        let modified = u32::try_from(metadata.mtime()).unwrap_or(0);
-        let attributes = Attributes { mode: metadata.mode() & 0o777, owner: [0; 2], modified };
-        let kind = if metadata.is_symlink() {
-            Kind::Symlink(Name::Bytes(fs::read_link(&path)?.as_os_str().as_bytes().into()))
-        } else if metadata.is_dir() {
-            Kind::Directory
-        } else if metadata.is_file() && metadata.mode() & 0o004 != 0 {
-            Kind::File(metadata.len())
-        } else {
-            private.extend(metadata.is_file().then_some(path));
-            continue;
-        };
-        writer.add(&path, &kind, attributes, &path)?;
-    }
-    write_archive(json!({"architecture": ARCHITECTURE, "os": "linux"}), vec![writer.finish()?], archive)?;
-    Ok(private)
-}
-
-/// Resolves a path as Linux does, and adds each name on the way, as far as those exist outside the kernel's file systems.
-fn follow(path: &Path, reached: &mut BTreeSet<PathBuf>) {
-    let mut pending: Vec<PathBuf> = path.iter().rev().map(PathBuf::from).collect();
-    let (mut current, mut links) = (PathBuf::from("/"), 0);
-    while let Some(name) = pending.pop() {
-        if name == Path::new("..") {
-            current.pop();
-            continue;
-        }
-        let next: PathBuf = current.join(name).components().collect();
-        let Ok(metadata) = next.symlink_metadata() else { return };
-        if ["/dev", "/proc", "/sys"].iter().any(|kernel| next == Path::new(kernel)) || links > MAX_LINKS {
-            return;
-        }
-        reached.insert(next.clone());
-        if metadata.is_symlink() {
-            links += 1;
-            pending.extend(fs::read_link(&next).unwrap_or_default().iter().rev().map(PathBuf::from));
-        } else {
-            current = next;
-        }
-    }
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use duress_bundle::{BundleContent, BundleSource};
+use duress_bundle::{BundleContent, BundleSource, FileScope};
 use duress_engine::{Engine, Failure, replay};
 use duress_hunt::Repro;
 
@@ -20,7 +20,8 @@ pub struct BundleReport {
     pub external: Vec<PathBuf>,
 }
 
-/// Packs a repro file, or the directory of a run or a hunt, into the zip archive `to`.
+/// Packs a repro file, or the directory of a run or a hunt, into the zip archive `to`. Unlike the command, this does not
+/// replay the bundle.
 ///
 /// # Errors
 /// If `from` is none of these, its scenario needs a plugin that is not in `plugins`, or `to` cannot be written.
@@ -30,12 +31,12 @@ pub fn bundle(
     to: impl AsRef<Path>,
 ) -> Result<BundleReport, ToolError> {
     let (engine, to) = (plugins.into(), to.as_ref());
-    let bundle = BundleSource::open(&engine, from.as_ref())?.pack(&engine, to, true)?;
+    let bundle = BundleSource::open(&engine, from.as_ref(), false)?.pack(&engine, to, FileScope::Project)?;
     let entries = bundle.save(to).map_err(|e| ToolError::Write(to.to_owned(), e))?;
     Ok(BundleReport {
         files: entries.into_iter().map(|entry| entry.name).collect(),
         masked: bundle.masked().to_vec(),
-        external: bundle.external_paths().cloned().collect(),
+        external: bundle.omitted.keys().chain(bundle.dependencies()).cloned().collect(),
     })
 }
 

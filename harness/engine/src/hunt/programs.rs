@@ -38,6 +38,7 @@ mod swarm;
 #[cfg(test)]
 mod tests;
 mod trials;
+mod variables;
 mod window;
 
 pub(super) use executor::ProgramExecutor;

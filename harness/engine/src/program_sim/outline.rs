@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
 
 use duress_core::history::{EventKind, jsonl};
 use duress_hunt::counterexample::describe_event;
@@ -11,7 +12,7 @@ use duress_logs::one_line;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::{RunDir, node_logs};
+use crate::{RunDir, check, event_stream, node_logs};
 
 /// The name of the stream of events, and that of the same events with their times.
 const EVENTS: &str = "events";
@@ -84,16 +85,57 @@ fn streams(directory: &RunDir) -> BTreeMap<String, Vec<Line>> {
     }
     streams.extend([(EVENTS.into(), events), (TIMES.into(), times)]);
     for log in node_logs::list(directory, []).into_iter().take(MAX_LOGS) {
-        // A link in a received run could lead to any file of this machine.
-        let is_regular = log.path.canonicalize().is_ok_and(|real| real == log.path && real.is_file());
-        let Some(file) = is_regular.then(|| File::open(&log.path).ok()).flatten() else { continue };
+        let Some(file) = open_log(&log.path) else { continue };
         let mut lines = Vec::new();
-        for bytes in BufReader::new(file.take(MAX_LOG_BYTES)).split(b'\n').map_while(Result::ok) {
+        for bytes in BufReader::new(file).split(b'\n').map_while(Result::ok) {
             lines.push(Line { compared: mask.identifier(&String::from_utf8_lossy(&bytes)), shown: None });
         }
         streams.insert(format!("{}/{}", log.node, log.file), lines);
     }
     streams
+}
+
+/// A hash of the events and the output of a run, without their times.
+///
+/// Two runs with the same course show the same finding in the same way. Their trace hashes may differ, because those
+/// also cover the addresses in a program, which one more variable or one more name in a directory moves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Course(u128);
+
+impl Course {
+    /// The course of a stored run.
+    pub fn of(directory: &RunDir) -> Course {
+        let mut hasher = Xxh3::new();
+        let mut logs: Vec<PathBuf> = node_logs::list(directory, []).into_iter().map(|log| log.path).collect();
+        let events = check::history(directory).map(|history| history.events).unwrap_or_default();
+        for event in events.iter().filter(|event| !matches!(event.kind, EventKind::Header(_))) {
+            let json = serde_json::to_vec(&event.kind).unwrap_or_default();
+            match event.kind {
+                EventKind::Invoke(_) | EventKind::Complete(_) => hasher.update(&json),
+                _ => hasher.update(&without_digits(json)),
+            }
+        }
+        logs.extend(event_stream::failed_test_logs(&events).into_iter().map(|(.., log)| directory.path().join(log)));
+        for log in logs {
+            let mut text = Vec::new();
+            if open_log(&log).is_some_and(|mut file| file.read_to_end(&mut text).is_ok()) {
+                hasher.update(&without_digits(text));
+            }
+        }
+        Course(hasher.digest128())
+    }
+}
+
+/// Logs and measurements have times in any format.
+fn without_digits(mut text: Vec<u8>) -> Vec<u8> {
+    text.retain(|byte| !byte.is_ascii_digit());
+    text
+}
+
+/// Opens the start of a log. A link in a received run could lead to any file of this machine, so none is followed.
+fn open_log(path: &Path) -> Option<impl Read> {
+    let is_regular = path.canonicalize().is_ok_and(|real| real == path && real.is_file());
+    Some(File::open(is_regular.then_some(path)?).ok()?.take(MAX_LOG_BYTES))
 }
 
 impl Outline {

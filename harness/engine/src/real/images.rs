@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use duress_containers::{Digest, PinnedImage, RunImages, UnpackedImage, cache_directory};
 use duress_deploy_api::Backend;
+pub use duress_images::SavedImage;
 use duress_images::{OVER_LIMIT, Progress};
-pub use duress_images::{SavedImage, save_files};
 use duress_scenario::Scenario;
 
 use super::plan::containers;

@@ -9,8 +9,9 @@ use std::path::Path;
 use std::{fs, io};
 
 use duress_checker_api::{Class, Verdict};
+use duress_deploy_api::view::Surroundings;
 
-use crate::program_sim::{self, LOOKUPS_FILE, READS_FILE, RunFingerprint, SimulationOptions};
+use crate::program_sim::{self, LISTINGS_FILE, LOOKUPS_FILE, READS_FILE, RunFingerprint, SimulationOptions};
 use crate::{Engine, Failure, RunDir, RunResults, event_stream};
 
 /// The protection of a run's result from a corrupted simulator.
@@ -84,6 +85,7 @@ pub(super) fn repeat<T>(
     engine: &Engine,
     directory: &RunDir,
     first: FirstResult,
+    surroundings: &Surroundings,
     run: impl Fn(&RunDir) -> Result<T, Failure>,
 ) -> Result<Repetition<T>, Failure> {
     let failed = |e| Failure::infrastructure("cannot repeat the run in isolation", e);
@@ -102,11 +104,11 @@ pub(super) fn repeat<T>(
         if ending(directory) == isolated {
             event_stream::take_over(&RunDir::open(&path).map_err(failed)?, directory);
             // Only an isolated run is sure to have seen which files the programs read.
-            for name in [LOOKUPS_FILE, READS_FILE] {
+            for name in [LOOKUPS_FILE, READS_FILE, LISTINGS_FILE] {
                 fs::rename(path.join(name), directory.path().join(name)).map_err(failed)?;
             }
             if let Some(record) = program_sim::record(&RunDir::open(&path).map_err(failed)?) {
-                RunFingerprint::store(directory, &record)?;
+                RunFingerprint::store(directory, &record, surroundings)?;
             }
             return discard().map(|()| Repetition::Kept(Confirmation::Confirmed));
         }

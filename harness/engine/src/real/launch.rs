@@ -34,6 +34,8 @@ pub struct LaunchOptions<'h> {
     pub control_socket: Option<&'h Path>,
     /// The part of the scenario that the run is held to.
     pub scope: Scope,
+    /// The inputs that [`execute`] takes from a recorded run, and not from the caller.
+    pub surroundings: Option<&'h Surroundings>,
 }
 
 impl LaunchOptions<'_> {
@@ -44,6 +46,7 @@ impl LaunchOptions<'_> {
         pcap: false,
         control_socket: None,
         scope: Scope::AsWritten,
+        surroundings: None,
     };
 }
 
@@ -63,7 +66,7 @@ pub fn execute(
     if backend.name() == SIM {
         program_sim::configure(directory, &SimulationOptions { lookups: true, ..program_sim::options(directory) })?;
     }
-    let surroundings = &Surroundings::default();
+    let surroundings = &options.surroundings.cloned().unwrap_or_default();
     let launch = Launch { engine, backend, directory, scenario, options, prepared, surroundings };
     let mut execution = launch.run()?;
     // An outage is repeated too, because only the events of a repetition show what the threads wait for.
@@ -116,7 +119,7 @@ impl Launch<'_> {
     /// Repeats a finished run in isolation, and checks the repetition if it replaces the run.
     pub(super) fn confirm(&self, first: FirstResult) -> Result<Repetition<Execution>, Failure> {
         let run = |repetition: &RunDir| self.run_controller(repetition).inspect(|(_, stops)| _ = stops.finished());
-        match isolation::repeat(self.engine, self.directory, first, run)? {
+        match isolation::repeat(self.engine, self.directory, first, self.surroundings, run)? {
             Repetition::Kept(confirmation) => Ok(Repetition::Kept(confirmation)),
             Repetition::Replaced(ended) => self.check(ended, Confirmation::Replaced).map(Repetition::Replaced),
         }
@@ -127,7 +130,7 @@ impl Launch<'_> {
         if let Some(record) = program_sim::record(directory) {
             duress_real_run::recover_history(&directory.history())
                 .map_err(|e| Failure::infrastructure("cannot complete the history", e))?;
-            RunFingerprint::store(directory, &record)?;
+            RunFingerprint::store(directory, &record, self.surroundings)?;
             if record.aborted.is_some() || record.stopped {
                 // The supervisor ended the controller, and the results will give the reason.
                 status = ExitStatus::default();

@@ -64,8 +64,8 @@ impl ClusterReplay {
         let mut tally = ReplayTally::default();
         for number in 1..=times {
             let directory = RunDir::with_scenario(engine, out, &format!("{}-replay", scenario.name), scenario)?;
-            let summary = match real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, &mut |_| {})
-            {
+            let options = LaunchOptions { surroundings: Some(&self.provenance.surroundings), ..LaunchOptions::QUIET };
+            let summary = match real::execute(engine, backend, &directory, scenario, options, &mut |_| {}) {
                 Ok(checked) => {
                     tally.interrupted = checked.interrupted;
                     tally.count(property, &checked.results)

@@ -86,7 +86,7 @@ impl ReproHeader {
             envelope,
             signature: anomaly.signature,
             reproduction: None,
-            simulation: run.and_then(RunFingerprint::with_outline),
+            simulation: run.and_then(|run| Some(RunFingerprint::with_outline(run)?.for_sharing(&run.mask()))),
             images: run.and_then(|run| RunImages::read(run.path()).ok()).unwrap_or_default(),
         }
     }

@@ -1,10 +1,10 @@
 //! Decides how a repro or a stored run is repeated.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
-use duress_deploy_api::view::Surroundings;
 use duress_hunt::{Anomaly, Property, Repro};
 use duress_scenario::{Options, Scenario};
 use duress_secrets::Mask;
@@ -12,7 +12,8 @@ use duress_secrets::Mask;
 use super::cluster::ClusterReplay;
 use super::programs::ProgramRepro;
 use super::source::{finding_in, parse, runs_programs};
-use super::{Provenance, ReproHeader, ReproSource, Reproduction, cluster};
+use super::{Provenance, ReproHeader, ReproSource, Reproduction, cluster, surroundings};
+use crate::program_sim::RunFingerprint;
 use crate::project::{self, Project};
 use crate::real::images::{self, RecordedImages};
 use crate::scenario::{fresh_seed, usage};
@@ -111,22 +112,15 @@ impl ReplayPlanner<'_> {
         images::use_recorded(self.engine, backend, &scenario, &header.images, policy)?;
         images::prepare(self.engine, backend, &scenario, &header.images)?;
         provenance.reproduction = header.reproduction_on(backend.name());
+        provenance.needed_variables =
+            header.simulation.iter().flat_map(|run| run.needed_variables().into_keys()).collect();
         let Some(recorded) = header.simulation.filter(|_| backend.name() == SIM) else {
             let replay = ClusterReplay { backend, scenario, property, stretch: None, other_version: None, provenance };
             return Ok(ReplayPlan::Cluster(Box::new(replay)));
         };
         let checker = Some(header.envelope.checker).filter(|name| !name.is_empty());
         let signature = Mask::for_scenario(&scenario.to_yaml()).identifier(&header.signature);
-        let root = provenance.system.clone().map(|(root, _)| root);
-        let surroundings = Surroundings { root, ..Surroundings::default() };
-        Ok(ReplayPlan::Programs(Box::new(ProgramRepro {
-            scenario,
-            checker,
-            signature,
-            recorded,
-            surroundings,
-            provenance,
-        })))
+        Ok(ReplayPlan::Programs(Box::new(ProgramRepro { scenario, checker, signature, recorded, provenance })))
     }
 
     /// The backend for an `input` that comes from real processes or, if it was `simulated`, from simulated programs.
@@ -147,14 +141,30 @@ impl ReplayPlanner<'_> {
         // Full validation reads the files that the scenario names, so it waits for consent too.
         self.authorize(&mut Scenario::parse_stored(&text, name, &plugins).map_err(usage)?)?;
         let mut provenance = Provenance::default();
+        let exact = header.simulation.as_ref().filter(|_| backend.name() == SIM && !self.checks_fix);
+        let mut directories = BTreeMap::new();
+        if let Some((recorded, own)) = exact.and_then(RunFingerprint::home).zip(std::env::home_dir())
+            && recorded != own
+        {
+            directories.insert(recorded.into(), Vec::from_iter(own.canonicalize()));
+        }
         if let Some(recorded) = header.project() {
             let starts = project::default_starts(file);
             if self.checks_fix {
                 recorded.require_own_programs(&text, &starts)?;
             }
-            let (checkout, moved) = recorded.localize(self.engine, &text, &starts);
+            let (checkout, moved) = recorded.clone().localize(self.engine, &text, &starts);
+            if let Some(seen) = exact.map(|run| run.places().seen(&recorded.root))
+                && (seen != checkout.root || directories.keys().any(|home| seen.starts_with(home)))
+            {
+                directories.insert(seen, recorded.layers(&text, &checkout));
+            }
             (provenance.checkout, text) = (Some(checkout), moved);
         }
+        provenance.surroundings = match exact {
+            Some(recorded) => surroundings::as_recorded(recorded, directories, None),
+            None => surroundings::as_caller(header.simulation.as_ref()),
+        };
         let mut scenario = Scenario::parse(&text, name, &[], &plugins).map_err(usage)?;
         scenario.seed.get_or_insert_with(fresh_seed);
         self.unchanged(backend, scenario, Property::from_name(&header.checker), header, provenance)
@@ -181,11 +191,12 @@ impl ReplayPlanner<'_> {
 /// violation is empty.
 fn simulated_run(path: &Path) -> Option<(RunDir, ReproHeader)> {
     let run = RunDir::latest(path).or_else(|| RunDir::open(path).ok())?;
-    crate::program_sim::RunFingerprint::read(&run)?;
+    // The directory of a run is private, so it has the values of all variables.
+    let simulation = Some(RunFingerprint::with_outline(&run)?);
     let mut reports = check::stored(&run).into_iter().flat_map(|results| results.reports);
     let checker = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| report.checker.to_string());
     let anomaly = Anomaly { checker: checker.unwrap_or_default(), signature: String::new() };
     let header = ReproHeader::new(anomaly, Some(&run), Project::of_run(run.path()));
     let reproduction = Reproduction::of_run(&run);
-    Some((run, ReproHeader { reproduction, ..header }))
+    Some((run, ReproHeader { reproduction, simulation, ..header }))
 }

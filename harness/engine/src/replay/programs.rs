@@ -4,7 +4,6 @@ use std::sync::Mutex;
 
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Examination, Obligation, Verdict, text};
-use duress_deploy_api::view::Surroundings;
 use duress_hunt::{Anomaly, FailedCheck, Property, remove_known};
 use duress_scenario::Scenario;
 
@@ -25,8 +24,6 @@ pub struct ProgramRepro {
     pub signature: String,
     /// The hashes and the environment.
     pub recorded: RunFingerprint,
-    /// The inputs that the replay takes from the recorded run.
-    pub surroundings: Surroundings,
     /// The origin of the programs.
     pub provenance: Provenance,
 }
@@ -107,6 +104,7 @@ impl ProgramRepro {
         let checked = first.outcome?;
         let directory = first.directory.filter(|_| !checked.interrupted).ok_or_else(interrupted)?;
         let fingerprint = RunFingerprint::read(&directory).unwrap_or_default();
+        RunFingerprint::mark_needed(&directory, self.provenance.needed_variables.clone())?;
         if let Some(checkout) = &self.provenance.checkout {
             checkout.write(&directory)?;
         }

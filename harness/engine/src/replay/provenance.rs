@@ -1,6 +1,8 @@
 //! The origin of the files that a replay runs.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+
+use duress_deploy_api::view::Surroundings;
 
 use super::Reproduction;
 use crate::project::Project;
@@ -14,8 +16,10 @@ pub struct Provenance {
     pub is_bundled: bool,
     /// Whether the bundle has brought its images.
     pub has_images: bool,
-    /// The directory with the libraries and interpreters that the bundle has brought, and the `PATH` that leads to them.
-    pub system: Option<(PathBuf, String)>,
+    /// The user, the variables and the directories that the programs get in place of the caller's.
+    pub surroundings: Surroundings,
+    /// The names of the variables that the finding is known to need.
+    pub needed_variables: BTreeSet<String>,
     /// `None` if the input has no such record.
     pub reproduction: Option<Reproduction>,
 }
@@ -25,7 +29,7 @@ impl Provenance {
     pub fn description(&self) -> String {
         match &self.checkout {
             Some(checkout) => format!("Running the current files in {}", checkout.root.display()),
-            None if self.system.is_some() => "Running the recorded files and libraries in the bundle".into(),
+            None if self.surroundings.root.is_some() => "Running the recorded files and libraries in the bundle".into(),
             None if self.is_bundled => "Running the recorded files in the bundle".into(),
             None => "Running the current files at the recorded paths".into(),
         }

@@ -1,12 +1,12 @@
 //! Collects the credentials of a scenario, of the files that it refers to, and of its surroundings.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde_yaml::Value;
 
 use crate::detect::{self, CredentialMatch, Hint, Syntax};
-use crate::files::{self, Files, Reach};
+use crate::files::{self, NamedFiles};
 use crate::secrets::{self, Secret, Secrets, token};
 use crate::stored::{self, References};
 use crate::variable_file;
@@ -14,19 +14,18 @@ use crate::variable_file;
 /// A file that would raise the number of credentials above this is left out: each needs a variable at replay.
 const MAX_CREDENTIALS: usize = 200;
 
-/// The files and the credentials of one scenario.
+/// The credentials of one scenario.
 pub(crate) struct Inventory {
-    /// The scenario's directory.
-    pub(crate) here: Option<String>,
-    pub(crate) files: Files,
     /// The files that are secret as a whole.
-    pub(crate) secret_files: BTreeSet<PathBuf>,
+    secret_files: BTreeSet<PathBuf>,
+    /// The files whose credentials exceed the limit, and are not in the list.
+    pub(crate) overfull: BTreeSet<PathBuf>,
     pub(crate) secrets: Secrets,
 }
 
 impl Inventory {
-    /// `loaded` are [further files](Files::add_loaded) of the project.
-    pub(crate) fn new(mut scenario: Value, reach: Reach, loaded: &[PathBuf]) -> Inventory {
+    /// Searches a scenario, the files that it names, and the texts of `further` files.
+    pub(crate) fn new(mut scenario: Value, further: &[(&Path, &str)]) -> Inventory {
         let (mut texts, mut credentials) = (Vec::new(), Vec::new());
         secrets::visit(&mut scenario, &mut |text, found| {
             credentials.extend(found.into_iter().map(|found| (texts.len(), found)));
@@ -46,48 +45,51 @@ impl Inventory {
             secrets.add(&texts[*index], found, "scenario.yaml");
         }
 
-        let here = scenario["target"]["here"].as_str().map(String::from);
-        let mut files = match &here {
-            Some(here) => Files::collect(&texts, here.as_ref(), reach),
-            None => Files::collect(&texts, "/".as_ref(), Reach::Nothing),
-        };
-        files.add_loaded(loaded);
-        if reach == Reach::Everything && scenario["workload"]["when"] == "once" {
-            let words = scenario["workload"]["command"].as_sequence().into_iter().flatten();
-            files.add_command(words.filter_map(Value::as_str));
+        let named = directory.as_ref().map(|here| NamedFiles::read(&texts, here)).unwrap_or_default();
+        let mut files: BTreeMap<&Path, &str> = named.texts.iter().map(|(path, text)| (&**path, &**text)).collect();
+        files.extend(further.iter().copied());
+        // A variable of such a file has its own name, and rules of its own.
+        let (variable_files, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            files.iter().partition(|(path, _)| is_variable_file(path));
+        let mut inventory =
+            Inventory { secret_files: compose_secret_files(&scenario), overfull: BTreeSet::new(), secrets };
+        for (path, text) in variable_files.iter().map(|(path, text): (&&Path, &&str)| (*path, *text)) {
+            let place = path.file_name().unwrap_or_default().to_string_lossy();
+            for (name, value) in variable_file::parse(text) {
+                inventory.secrets.add_variable(&name, &value, &place, 0);
+            }
         }
-        let mut inventory = Inventory { here, files, secret_files: compose_secret_files(&scenario), secrets };
-        inventory.search_files();
+        for (path, text) in others.into_iter().chain(variable_files) {
+            inventory.search_file(path, text, directory.as_deref());
+        }
         if let Some(directory) = &directory {
-            inventory.add_unpacked(directory);
+            inventory.add_unpacked(directory, &named);
         }
         inventory.secrets.add_parts();
-        let contents = inventory.files.packed.values().filter_map(files::Input::text);
-        inventory.secrets.add_encoded(&texts.iter().map(String::as_str).chain(contents).collect::<Vec<_>>());
+        let all: Vec<&str> = texts.iter().map(String::as_str).chain(files.into_values()).collect();
+        inventory.secrets.add_encoded(&all);
         inventory
     }
 
-    fn search_files(&mut self) {
-        let mut too_many = Vec::new();
-        for (path, input) in &self.files.packed {
-            let Some(text) = input.text() else { continue };
-            let found = in_file(path, text, self.secret_files.contains(path));
-            if self.secrets.iter().count() + found.len() > MAX_CREDENTIALS {
-                too_many.push(path.clone());
-                continue;
-            }
-            for credential in &found {
-                self.secrets.add(text, credential, &self.files.name(path));
-            }
+    /// The credentials in the text of a file.
+    pub(crate) fn find(&self, path: &Path, text: &str) -> Vec<CredentialMatch> {
+        in_file(path, text, self.secret_files.contains(path))
+    }
+
+    fn search_file(&mut self, path: &Path, text: &str, here: Option<&Path>) {
+        let found = self.find(path, text);
+        if self.secrets.iter().filter(|secret| !secret.is_ambient).count() + found.len() > MAX_CREDENTIALS {
+            self.overfull.insert(path.into());
+            return;
         }
-        for path in too_many {
-            self.files.packed.remove(&path);
-            self.files.external.insert(path);
+        let name = here.and_then(|here| path.strip_prefix(here).ok()).or(path.file_name().map(Path::new));
+        for credential in &found {
+            self.secrets.add(text, credential, &name.unwrap_or(path).to_string_lossy());
         }
     }
 
     /// Adds the credentials that programs can read, even if no bundle would hold their files.
-    fn add_unpacked(&mut self, directory: &Path) {
+    fn add_unpacked(&mut self, directory: &Path, named: &NamedFiles) {
         for path in &self.secret_files {
             let Some(text) = files::small_text(path) else { continue };
             for found in in_file(path, &text, true) {
@@ -96,10 +98,15 @@ impl Inventory {
         }
         self.secrets.add_ambient(directory);
         // A mounted folder may lie outside the project.
-        for (name, value) in self.files.variable_files().iter().flat_map(|text| variable_file::parse(text)) {
+        for (name, value) in named.variable_files().iter().flat_map(|text| variable_file::parse(text)) {
             self.secrets.add_variable(&name, &value, ".env", 0);
         }
     }
+}
+
+/// Whether a file is named like `.env`, `.env.local` or `production.env`.
+fn is_variable_file(path: &Path) -> bool {
+    path.file_name().unwrap_or_default().to_string_lossy().split('.').skip(1).any(|part| part == "env")
 }
 
 /// The credentials in a file. A Compose secret, or one word in a file such as `password.txt`, is one as a whole.

@@ -1,6 +1,6 @@
 //! Finds the secrets of a scenario, masks them in outputs, and replaces them with references in stored scenarios.
 //!
-//! 1. `files` finds the files that a scenario refers to, `project` the `.env` files around it, and `detect` the
+//! 1. `files` finds the files that a scenario names, `project` the `.env` files around it, and `detect` the
 //!    credentials in a text.
 //! 2. `inventory` collects them in one list of `secrets`, and `occurrences` finds their values again, in any spelling.
 //! 3. A [`StoredScenario`] names the `source` of each secret in place of its value. `run` passes the values to a run.

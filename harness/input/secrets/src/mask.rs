@@ -6,7 +6,6 @@ use std::path::Path;
 use serde_yaml::Value;
 
 use crate::detect::{self, Syntax};
-use crate::files::Reach;
 use crate::inventory::Inventory;
 use crate::occurrences::{Finder, is_distinctive};
 use crate::secrets::{self, Secrets, splice, token};
@@ -86,7 +85,7 @@ impl Mask {
         if let Some(directory) = run {
             recorded.add_recorded(directory);
         }
-        Mask::new(&[&recorded, &Inventory::new(scenario, Reach::SmallFolders, &[]).secrets], &HostDetails::default())
+        Mask::new(&[&recorded, &Inventory::new(scenario, &[]).secrets], &HostDetails::default())
     }
 
     /// The mask for a command that has no scenario yet: for its `arguments`, and for the current directory.
@@ -100,8 +99,7 @@ impl Mask {
 
     /// The mask for the records in a bundle, which has the credentials `packed`.
     pub fn for_bundle(yaml: &str, packed: &Secrets, machine: &HostDetails) -> Mask {
-        let mut secrets =
-            Inventory::new(duress_yaml::from_str(yaml).unwrap_or_default(), Reach::SmallFolders, &[]).secrets;
+        let mut secrets = Inventory::new(duress_yaml::from_str(yaml).unwrap_or_default(), &[]).secrets;
         for (name, value) in &machine.variables {
             secrets.add_variable(name, value, "the environment", secrets::MIN_AMBIENT_BYTES);
         }

@@ -1,21 +1,26 @@
-//! Rewrites a scenario and its files for another machine: credentials become tokens, and paths point into the bundle.
+//! Masks a scenario and its files for another machine: credentials become tokens, which the recipient fills.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_yaml::Value;
 
-use crate::detect::CredentialMatch;
-use crate::files::{self, Files, Reach};
-use crate::inventory::{Inventory, in_file};
-use crate::occurrences::is_distinctive;
+use crate::files::{as_text, has_extension};
+use crate::inventory::Inventory;
 use crate::secrets::{self, Secret, Secrets, splice, token};
 
-/// One file of the bundle, ready to be written.
+/// Key stores, which cannot be masked.
+const KEY_STORES: [&str; 6] = ["der", "jks", "key", "keystore", "p12", "pfx"];
+
+/// A file of a bundle.
 pub struct PackedFile {
+    /// The path within the bundle.
     pub name: String,
+    /// The path on this machine.
+    pub path: PathBuf,
     pub bytes: Vec<u8>,
     pub is_executable: bool,
+    /// Whether the file is a library or a part of the system. The examples of passwords in those are no credentials.
+    pub is_installed: bool,
     /// The number of credentials masked in the file.
     pub masked: usize,
 }
@@ -28,57 +33,44 @@ pub struct PortableScenario {
     /// The number of credentials masked in the scenario.
     pub masked: usize,
     pub files: Vec<PackedFile>,
-    /// Paths that the scenario needs and that are not in the bundle.
-    pub external: BTreeSet<PathBuf>,
+    /// The files that are left out, because their credentials cannot be masked.
+    pub withheld: Vec<PathBuf>,
     pub secrets: Secrets,
 }
 
 impl PortableScenario {
-    /// Converts the resolved YAML of a scenario whose target consists of programs. `loaded` are further files of the project
-    /// that a run has read, relative to `files/project`.
-    pub fn new(yaml: &str, pack_files: bool, loaded: &[PathBuf]) -> Result<PortableScenario, serde_yaml::Error> {
+    /// Masks the YAML of a scenario whose target consists of programs, and the files that go with it. The
+    /// directory of its `run` may know further secrets.
+    pub fn new(yaml: &str, files: Vec<PackedFile>, run: Option<&Path>) -> Result<PortableScenario, serde_yaml::Error> {
         let mut scenario: Value = duress_yaml::from_str(yaml)?;
-        let reach = if pack_files { Reach::Everything } else { Reach::Nothing };
-        let Inventory { here, mut files, secret_files, secrets } = Inventory::new(scenario.clone(), reach, loaded);
-        let here = here.as_deref();
+        let own = files.iter().filter(|file| !file.is_installed);
+        let texts: Vec<_> = own.filter_map(|file| Some((file.path.as_path(), as_text(&file.bytes)?))).collect();
+        let mut inventory = Inventory::new(scenario.clone(), &texts);
+        if let Some(directory) = run {
+            inventory.secrets.add_recorded(directory);
+        }
         // The recipient supplies the secrets, whatever their sources were.
         scenario.as_mapping_mut().map(|sections| sections.shift_remove(crate::stored::KEY));
-        let find = |path: &Path, text: &str| in_file(path, text, secret_files.contains(path));
-        withhold_unmaskable(&mut files, &secrets);
-        for directory in layered_directories(&scenario) {
-            files.require_complete(directory.as_ref());
-        }
 
-        let rewrite = |text: &str, found: &[CredentialMatch]| {
-            let masks = secrets.edits(text, found);
-            let count = splice(text, masks.clone()).1;
-            (splice(text, [masks, files.edits(text)].concat()).0, count)
-        };
-        let mut masked = 0;
+        let mut portable = PortableScenario::default();
         secrets::visit(&mut scenario, &mut |text, found| {
-            let (rewritten, count) = rewrite(text, &found);
-            (*text, masked) = (rewritten, masked + count);
+            let count;
+            (*text, count) = splice(text, inventory.secrets.edits(text, &found));
+            portable.masked += count;
         });
-        if here.is_some() {
-            scenario["target"]["here"] = files.here_name().into();
-            for directory in program_directories(&mut scenario).filter(|directory| directory.as_str() == here) {
-                *directory = files.here_name().into();
+        for mut file in files {
+            if !can_be_masked(&file, &inventory) {
+                portable.withheld.push(file.path);
+                continue;
             }
+            if let Some(text) = as_text(&file.bytes) {
+                let found = if file.is_installed { Vec::new() } else { inventory.find(&file.path, text) };
+                let (masked, count) = splice(text, inventory.secrets.edits(text, &found));
+                (file.bytes, file.masked) = (masked.into(), count);
+            }
+            portable.files.push(file);
         }
-        let pack = |(path, input): (&PathBuf, &files::Input)| {
-            let rewritten = input.text().map(|text| rewrite(text, &find(path, text)));
-            let (bytes, masked) =
-                rewritten.map_or_else(|| (input.bytes.clone(), 0), |(text, count)| (text.into(), count));
-            PackedFile { name: files.name(path), bytes, is_executable: input.is_executable, masked }
-        };
-        let packed = files.packed.iter().map(pack).collect();
-        Ok(PortableScenario {
-            scenario: serde_yaml::to_string(&scenario)?,
-            masked,
-            files: packed,
-            external: files.external,
-            secrets,
-        })
+        Ok(PortableScenario { scenario: serde_yaml::to_string(&scenario)?, secrets: inventory.secrets, ..portable })
     }
 
     /// The credentials that `replay` must be given.
@@ -88,6 +80,11 @@ impl PortableScenario {
             let in_file = |file: &PackedFile| file.masked > 0 && String::from_utf8_lossy(&file.bytes).contains(&token);
             self.scenario.contains(&token) || self.files.iter().any(in_file)
         })
+    }
+
+    /// The credential that a variable stands for.
+    pub fn value_of(&self, variable: &str) -> Option<&str> {
+        self.secrets.iter().find(|secret| secret.variable == variable).map(|secret| secret.value.as_str())
     }
 }
 
@@ -102,28 +99,18 @@ pub fn layered_directories(scenario: &Value) -> Vec<String> {
     paths.map(|path| path.replace("$$", "$")).collect()
 }
 
-/// The working directories of the scenario's generator and checker programs.
-pub fn program_directories(scenario: &mut Value) -> impl Iterator<Item = &mut Value> {
-    let sections = scenario.as_mapping_mut().into_iter().flatten();
-    let sections = sections.filter(|(key, _)| matches!(key.as_str(), Some("workload" | "checkers")));
-    let plugins = sections.flat_map(|(_, section)| match section {
-        Value::Sequence(items) => items.as_mut_slice(),
-        single => std::slice::from_mut(single),
-    });
-    plugins.filter_map(|plugin| plugin.get_mut("here"))
-}
-
-/// Leaves out the files that contain a credential and are not UTF-8 text, since a token would corrupt them.
-fn withhold_unmaskable(files: &mut Files, secrets: &Secrets) {
-    let Files { packed, external, .. } = files;
-    packed.retain(|path, input| {
-        if input.text().is_some() {
-            return true;
-        }
-        let text = String::from_utf8_lossy(&input.bytes);
-        let has_known = secrets.iter().any(|secret| is_distinctive(&secret.value) && text.contains(&secret.value));
-        let leaks = has_known || !text.contains('\0') && !in_file(path, &text, false).is_empty();
-        external.extend(leaks.then(|| path.clone()));
-        !leaks
-    });
+/// Whether a file has no credential but those that tokens can replace. A token would corrupt a binary file.
+fn can_be_masked(file: &PackedFile, inventory: &Inventory) -> bool {
+    /// A shorter value occurs in any large library by chance.
+    const MIN_INSTALLED_BYTES: usize = 10;
+    if as_text(&file.bytes).is_some() {
+        return !inventory.overfull.contains(&file.path);
+    }
+    let text = String::from_utf8_lossy(&file.bytes);
+    let mut values = inventory.secrets.distinctive().map(|secret| secret.value.as_str());
+    if file.is_installed {
+        return !values.any(|value| value.len() >= MIN_INSTALLED_BYTES && text.contains(value));
+    }
+    let has_unknown = !text.contains('\0') && !inventory.find(&file.path, &text).is_empty();
+    !has_unknown && !has_extension(&file.path, &KEY_STORES) && !values.any(|value| text.contains(value))
 }

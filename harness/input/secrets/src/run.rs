@@ -8,7 +8,6 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
 
-use crate::files::Reach;
 use crate::inventory::Inventory;
 use crate::occurrences::Finder;
 use crate::secrets::{Secret, Secrets};
@@ -48,7 +47,7 @@ pub fn resolve(directory: &Path, yaml: &str) -> io::Result<String> {
 
 /// Ends a [`hand_over`]: keeps the secrets of the resolved scenario `yaml` that the run has recorded, and no others.
 pub fn keep_recorded(directory: &Path, yaml: &str) -> io::Result<()> {
-    let list = Inventory::new(duress_yaml::from_str(yaml).unwrap_or_default(), Reach::SmallFolders, &[]).secrets;
+    let list = Inventory::new(duress_yaml::from_str(yaml).unwrap_or_default(), &[]).secrets;
     let mut secrets: Vec<Secret> = list.distinctive().cloned().collect();
     if !secrets.is_empty()
         && let Some(is_recorded) = search(directory, &secrets)

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use serde_yaml::Value;
 
 use crate::detect::MARK;
-use crate::files::Reach;
 use crate::inventory::Inventory;
 use crate::secrets::{self, splice, token};
 use crate::source::Source;
@@ -106,7 +105,7 @@ impl StoredScenario {
         let mut scenario: Value = duress_yaml::from_str(&yaml).unwrap_or_default();
         let mut values = Values::default();
         let Some(here) = directory(&scenario) else { return StoredScenario { yaml, values } };
-        let list = Inventory::new(scenario.clone(), Reach::SmallFolders, &[]).secrets;
+        let list = Inventory::new(scenario.clone(), &[]).secrets;
         secrets::visit(&mut scenario, &mut |text, _| {
             // A default such as `postgres` cannot be told from the other uses of its word, so it stays everywhere.
             let edits = list.edits(text, &[]);

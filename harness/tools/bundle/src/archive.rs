@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 
+use duress_engine::program_sim::RunFingerprint;
 use duress_engine::{RunDir, program};
 use duress_secrets::Mask;
 use duress_secrets::PortableScenario;
@@ -14,6 +15,7 @@ use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
 use crate::collect::{Part, PartSource};
+use crate::layout::Layout;
 use crate::open::{MANIFEST, PLAIN_FORMAT, PORTABLE_FORMAT, hex};
 
 /// Everything that goes into one bundle.
@@ -21,6 +23,9 @@ pub(crate) struct Contents {
     pub(crate) parts: Vec<Part>,
     /// The scenario and its files, if the target consists of programs.
     pub(crate) portable: Option<PortableScenario>,
+    /// These two hold the paths of the run, on which an exact replay depends, so they are not masked again.
+    pub(crate) layout: Option<Layout>,
+    pub(crate) fingerprint: Option<RunFingerprint>,
     pub(crate) mask: Mask,
     pub(crate) simulated: bool,
     /// The command with which a recipient replays the bundle.
@@ -37,6 +42,8 @@ pub struct BundleEntry {
     pub bytes: u64,
     /// The number of masked places.
     pub masked: usize,
+    /// Whether the file is one of the many libraries and system files of a standalone bundle.
+    pub is_installed: bool,
 }
 
 /// A zip archive that records the size and hash of each file.
@@ -69,7 +76,7 @@ impl<W: Write + Seek> Writer<W> {
             entry["executable"] = true.into();
         }
         self.files.insert(name.into(), entry);
-        self.listed.push(BundleEntry { name: name.into(), bytes, masked });
+        self.listed.push(BundleEntry { name: name.into(), bytes, masked, is_installed: false });
         Ok(())
     }
 }
@@ -85,8 +92,18 @@ impl Contents {
         for part in &self.parts {
             writer.add(&part.name, false, &|sink| self.copy(part, sink))?;
         }
+        if let Some(fingerprint) = &self.fingerprint {
+            writer
+                .add(RunFingerprint::FILE, false, &|sink| sink(format!("{:#}\n", json!(fingerprint)).as_bytes(), 0))?;
+        }
+        if let Some(layout) = &self.layout {
+            writer.add(Layout::FILE, false, &|sink| sink(&serde_json::to_vec(layout)?, 0))?;
+        }
         for file in self.portable.iter().flat_map(|portable| &portable.files) {
             writer.add(&file.name, file.is_executable, &|sink| sink(&file.bytes, file.masked))?;
+            if let Some(entry) = writer.listed.last_mut() {
+                entry.is_installed = file.is_installed;
+            }
         }
         let mut manifest = json!({
             "format": if self.portable.is_some() { PORTABLE_FORMAT } else { PLAIN_FORMAT },
@@ -98,7 +115,6 @@ impl Contents {
         });
         if let Some(portable) = &self.portable {
             manifest["variables"] = portable.required().map(|secret| secret.variable.as_str()).collect();
-            manifest["external"] = portable.external.iter().map(|path| path.to_string_lossy()).collect();
         }
         for (key, value) in &self.manifest {
             manifest[key] = value.clone();

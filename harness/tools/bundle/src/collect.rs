@@ -6,7 +6,7 @@ use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use duress_checker_api::Verdict;
-use duress_engine::program_sim::RECORD_FILE;
+use duress_engine::program_sim::{self, RECORD_FILE, RunFingerprint, SimulationRecord};
 use duress_engine::project::{self, Project};
 use duress_engine::replay::{ReproHeader, Reproduction};
 use duress_engine::simulation::{simulator, trace};
@@ -14,6 +14,8 @@ use duress_engine::{Engine, Failure, RunDir, assemble, check, event_stream, file
 use duress_hunt::{Anomaly, Case, Repro, budget_of, check_run};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
+
+use crate::places::{Checkout, localize};
 
 /// Larger files are truncated to their tail.
 const MAX_FILE_BYTES: u64 = 1 << 30;
@@ -23,7 +25,7 @@ const MAX_LOG_BYTES: u64 = 16 << 20;
 /// The results of a shard or a merge.
 const SUMMARY: &str = "summary.json";
 /// The files of a directory that are packed, apart from node logs and findings.
-const FILES: [&str; 14] = [
+const FILES: [&str; 13] = [
     "scenario.yaml",
     "results.json",
     "run.json",
@@ -33,7 +35,6 @@ const FILES: [&str; 14] = [
     "coverage.json",
     "history.jsonl",
     trace::FILE,
-    RECORD_FILE,
     "run.script",
     "report.html",
     "duress.log",
@@ -87,6 +88,10 @@ pub(crate) struct Gathered {
     pub(crate) header: Option<ReproHeader>,
     /// Whether the source is a directory without a run of processes.
     pub(crate) simulated: bool,
+    /// The stored run of processes.
+    pub(crate) run: Option<RunDir>,
+    /// The directory of the scenario's files, if it has any. The paths of `scenario` lead into the one at hand.
+    pub(crate) checkout: Option<Checkout>,
 }
 
 /// Reads a repro file, or the directory of a run, a hunt, a shard or a merge.
@@ -137,7 +142,16 @@ fn machine_finding(engine: &Engine, file: &Path) -> Result<Gathered, Failure> {
         Some(Part { name: name.into(), from: PartSource::File(path?, MAX_FILE_BYTES) })
     };
     let (scenario, parts) = (repro.case.scenario.clone(), files.into_iter().filter_map(part).collect());
-    Ok(Gathered { scenario, parts, repro: Some(repro), violation: None, header: None, simulated: false })
+    Ok(Gathered {
+        scenario,
+        parts,
+        repro: Some(repro),
+        violation: None,
+        header: None,
+        simulated: false,
+        run: None,
+        checkout: None,
+    })
 }
 
 /// The failing run of a finding on processes. A shard, a merge or a copied repro has no run, and yields the scenario.
@@ -152,6 +166,9 @@ fn process_finding(engine: &Engine, file: &Path, mut header: ReproHeader) -> Res
             summary,
         }
     };
+    if let Some(original) = original_of(file, &header) {
+        return process_finding(engine, &original, header);
+    }
     if let Some(run) = header.stored_run(file) {
         // The run may have several violations, and its results lack those of liveness.
         let mut gathered = whole_directory(engine, &run, BTreeMap::new())?;
@@ -159,20 +176,35 @@ fn process_finding(engine: &Engine, file: &Path, mut header: ReproHeader) -> Res
         gathered.violation = Some(summarized(file).or(reported).unwrap_or_else(unexplained));
         if let Some(of_run) = &mut gathered.header {
             of_run.reproduction = header.reproduction.or(of_run.reproduction.take());
-            of_run.envelope.source = header.envelope.source;
+            of_run.signature = header.signature;
         }
         return Ok(gathered);
     }
     let violation = summarized(file).unwrap_or_else(unexplained);
-    let (mut text, name) = (String::from_utf8_lossy(&files::read(file)?).into_owned(), file.display().to_string());
-    if let Some(recorded) = header.project() {
-        let (checkout, moved) = recorded.localize(engine, &text, &project::default_starts(file));
-        (header.envelope.source, text) = (Some((checkout.root, checkout.file)), moved);
-    }
-    let scenario = Scenario::parse_stored(&text, &name, &engine.definitions());
+    let text = String::from_utf8_lossy(&files::read(file)?).into_owned();
+    let scenario = Scenario::parse_stored(&text, &file.display().to_string(), &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
+    let mut project = header.project();
+    let (scenario, checkout) = localize(engine, scenario, &mut project, &project::default_starts(file))?;
+    header.envelope.source = project.map(|project| (project.root, project.file));
     let parts = vec![Part { name: "scenario.yaml".into(), from: PartSource::Text(scenario.to_yaml()) }];
-    Ok(Gathered { scenario, parts, repro: None, violation: Some(violation), header: Some(header), simulated: false })
+    let (violation, header) = (Some(violation), Some(header));
+    Ok(Gathered { scenario, parts, repro: None, violation, header, simulated: false, run: None, checkout })
+}
+
+/// The file in the default directory of runs of which a repro is a copy, if that file still has its run.
+fn original_of(copy: &Path, header: &ReproHeader) -> Option<PathBuf> {
+    const MAX_ENTRIES: usize = 10_000;
+    if header.stored_run(copy).is_some() {
+        return None;
+    }
+    let entries =
+        |directory: PathBuf| std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+    let hunts = entries(project::default_starts(copy).first()?.join("duress-runs")).flat_map(entries);
+    let mut repros =
+        hunts.flat_map(entries).take(MAX_ENTRIES).filter(|file| file.to_string_lossy().ends_with(".repro.yaml"));
+    let bytes = files::read(copy).ok()?;
+    repros.find(|file| header.stored_run(file).is_some() && files::read(file).is_ok_and(|own| own == bytes))
 }
 
 /// The description of a repro in the summary or the hunt's results next to it, if there is one.
@@ -231,9 +263,23 @@ fn whole_directory(
             repro.iter().map(|repro| Part { name: "run.repro.yaml".into(), from: PartSource::Text(repro.to_yaml()) }),
         );
     }
-    let scenario = match &repro {
-        Some(repro) => repro.case.scenario.clone(),
-        None if directory.scenario().exists() => scenario::stored(engine, directory)?,
+    if let Some(record) = program_sim::record(directory) {
+        // The fingerprint has the files, and the variables that may be shared.
+        parts.push(Part::json(
+            RECORD_FILE,
+            &SimulationRecord { variables: BTreeMap::new(), files: BTreeMap::new(), ..record },
+        ));
+    }
+    let mut project = Project::of_run(directory.path());
+    let (scenario, checkout) = match &repro {
+        Some(repro) => (repro.case.scenario.clone(), None),
+        None if directory.scenario().exists() => {
+            // A run of this machine has read the files of its own checkout, unless that has been moved.
+            let is_own =
+                RunFingerprint::is_made_here(directory) && project.as_ref().is_some_and(|own| own.root.exists());
+            let starts = if is_own { Vec::new() } else { project::default_starts(&directory.scenario()) };
+            localize(engine, scenario::stored(engine, directory)?, &mut project, &starts)?
+        }
         None => return Err(Failure::Usage(format!("{} has no finding to bundle", directory.path().display()))),
     };
     let results = parts.iter().any(|part| part.name == "results.json").then(|| {
@@ -255,11 +301,12 @@ fn whole_directory(
     });
     let simulated = directory.is_simulated() && engine.target_of(&scenario)?.machines().is_some();
     let header = (repro.is_none() && !simulated).then(|| {
-        let anomaly = Anomaly { checker: String::new(), signature: String::new() };
-        let header = ReproHeader::new(anomaly, Some(directory), Project::of_run(directory.path()));
+        let signature = violation.as_ref().map(|violation| violation.signature.clone()).unwrap_or_default();
+        let anomaly = Anomaly { checker: String::new(), signature };
+        let header = ReproHeader::new(anomaly, Some(directory), project);
         ReproHeader { reproduction: violation.as_ref().and_then(|_| Reproduction::of_run(directory)), ..header }
     });
-    Ok(Gathered { scenario, parts, repro, violation, header, simulated })
+    Ok(Gathered { scenario, parts, repro, violation, header, simulated, run: Some(directory.clone()), checkout })
 }
 
 /// The lines that explain the violation of a run of processes.

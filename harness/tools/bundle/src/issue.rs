@@ -1,7 +1,8 @@
 //! Renders `ISSUE.md`, a bug report for a maintainer who does not know Duress.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, program, scenario};
@@ -14,8 +15,8 @@ use duress_secrets::PortableScenario;
 use serde_yaml::Value;
 
 use crate::collect::{Part, Violation};
+use crate::layout::{Layout, SYSTEM_FOLDER};
 use crate::open::MANIFEST;
-use crate::standalone::SYSTEM;
 
 /// Maximum number of lines shown of a checker's explanation.
 const MAX_LINES: usize = 30;
@@ -25,9 +26,9 @@ const CONTENTS: [(&str, &str); 11] = [
     ("report.html", "the HTML report"),
     ("scenario.yaml", "the complete scenario"),
     ("*.repro.yaml", "a finding, with its complete scenario"),
-    ("files/*", "the scripts and configuration that the scenario refers to"),
+    ("files/project/*", "the project's files that the run needs"),
     ("images/*", "the container images"),
-    (SYSTEM, "the libraries and interpreter files that the run has read"),
+    ("files/system/*", "the libraries and interpreter files that the run has read"),
     ("results.json", "the verdict of each checker"),
     ("history.jsonl", "every operation, fault and measurement, one per line"),
     ("*.history.jsonl", "the history of a finding that is not repeatable"),
@@ -44,6 +45,9 @@ pub(crate) struct Issue<'a> {
     pub(crate) violation: Option<&'a Violation>,
     pub(crate) parts: &'a [Part],
     pub(crate) portable: Option<&'a PortableScenario>,
+    pub(crate) layout: Option<&'a Layout>,
+    /// The files that the run needs and the bundle lacks.
+    pub(crate) omitted: &'a BTreeMap<PathBuf, &'static str>,
     pub(crate) mask: &'a Mask,
     pub(crate) simulated: bool,
     pub(crate) simulated_programs: bool,
@@ -158,7 +162,7 @@ impl Issue<'_> {
             (None, true) => {
                 "The simulation is deterministic, but another version of Duress may produce a different run."
             }
-            (None, false) if self.parts.iter().any(|part| part.name == SYSTEM) => {
+            (None, false) if self.layout.is_some_and(|layout| layout.folders.contains_key(SYSTEM_FOLDER)) => {
                 "The programs run in a deterministic simulator, with the libraries in the bundle. Add `--trace` to print \
                  messages and logs. After a fix, add `--check-fix` in your checkout to test the programs there."
             }
@@ -183,11 +187,20 @@ impl Issue<'_> {
         for secret in portable.required() {
             let _ = writeln!(text, "| `{}` | {} |", secret.variable, self.inline(&secret.origin));
         }
-        if !portable.external.is_empty() {
-            text.push_str("\nThe scenario also needs these paths, which are not in the bundle:\n\n");
+        let dependencies = self.layout.iter().flat_map(|layout| &layout.dependencies);
+        let dependencies: Vec<String> = dependencies.map(|path| self.inline(&path.to_string_lossy())).collect();
+        if !dependencies.is_empty() {
+            let names = dependencies.join(", ");
+            let _ =
+                writeln!(text, "\nRun the command in a checkout with the project's dependencies installed in {names}.");
+        } else if self.layout.is_some_and(|layout| layout.needs_checkout) {
+            text.push_str("\nRun the command in a checkout of the project.\n");
         }
-        for path in &portable.external {
-            let _ = writeln!(text, "- {}", markdown(&path.to_string_lossy()));
+        if !self.omitted.is_empty() {
+            text.push_str("\nThe run also used these files, which are not in the bundle:\n\n");
+        }
+        for (path, reason) in self.omitted.iter().take(MAX_LINES) {
+            let _ = writeln!(text, "- {} ({reason})", self.inline(&path.to_string_lossy()));
         }
     }
 

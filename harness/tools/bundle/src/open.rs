@@ -9,30 +9,36 @@ use duress_checker_api::{Results, Verdict};
 use duress_engine::Failure;
 use duress_engine::program_sim::RunFingerprint;
 use duress_engine::real::RunImages;
-use duress_secrets::files::FOLDER;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use zip::ZipArchive;
 
+use crate::layout::FILES;
+
 /// The format of a bundle whose scenario runs as it is.
 pub(crate) const PLAIN_FORMAT: u64 = 1;
-/// The format of a bundle whose scenario has tokens and files of its own.
-pub(crate) const PORTABLE_FORMAT: u64 = 2;
+/// The format of a bundle whose scenario has tokens and files of its own. Format 2 had those without a layout.
+pub(crate) const PORTABLE_FORMAT: u64 = 3;
 /// The file that lists a bundle's contents and the version that wrote it.
 pub(crate) const MANIFEST: &str = "manifest.json";
 
-/// The manifest's fields with the [place](crate::checkout::BundledProject) of the scenario in the sender's checkout, and with
-/// the `PATH` of a bundle that has the machine's files.
+/// The manifest's field with the [place](crate::checkout::BundledProject) of the scenario in the sender's checkout.
 pub(crate) const PROJECT: &str = "project";
-pub(crate) const SEARCH_PATH: &str = "search_path";
+/// The manifest's field with the kind of failure.
+pub(crate) const SIGNATURE: &str = "signature";
+/// The manifest's field with the variables that the scenario of a real run expands. They have the recipient's values.
+pub(crate) const INHERITED: &str = "inherited";
 
 /// The limit on the manifest, the scenario and a repro, whatever size the archive declares.
 const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
 /// The limit on the results and the fingerprint.
 const MAX_JSON_BYTES: u64 = 256 << 20;
 /// The limit on the entries of the archive.
-const MAX_ENTRIES: usize = 10_000;
+const MAX_ENTRIES: usize = 50_000;
+/// The limits on the files of the scenario's tree, which are in memory while they are masked.
+pub(crate) const MAX_FILES: usize = 40_000;
+pub(crate) const MAX_TREE_BYTES: u64 = 1 << 30;
 /// The limit on the bytes that are decompressed to verify the checksums.
 const MAX_VERIFIED_BYTES: u64 = 8 << 30;
 
@@ -74,7 +80,9 @@ impl Archive {
         let manifest = archive.read(MANIFEST, MAX_DOCUMENT_BYTES)?;
         archive.manifest = serde_json::from_slice(&manifest).map_err(|e| invalid(path, &e))?;
         match &archive.manifest["format"] {
-            format if *format == PLAIN_FORMAT || *format == PORTABLE_FORMAT => Ok(archive),
+            format if format.as_u64().is_some_and(|format| (PLAIN_FORMAT..=PORTABLE_FORMAT).contains(&format)) => {
+                Ok(archive)
+            }
             format => {
                 Err(invalid(path, &format!("its format is {format}, and this version reads up to {PORTABLE_FORMAT}")))
             }
@@ -108,7 +116,7 @@ impl Archive {
     }
 
     pub(crate) fn is_portable(&self) -> bool {
-        self.manifest["format"] == PORTABLE_FORMAT
+        self.manifest["format"] != PLAIN_FORMAT
     }
 
     /// The names of the files that the manifest lists.
@@ -167,7 +175,7 @@ pub fn open(path: &Path) -> Result<(BundleContent, String), Failure> {
     archive.verify()?;
     let version =
         archive.manifest["duress"].as_str().unwrap_or("?").chars().filter(|c| !c.is_control()).take(40).collect();
-    let repro = archive.names().find(|name| name.ends_with(".repro.yaml") && !name.starts_with(FOLDER));
+    let repro = archive.names().find(|name| name.ends_with(".repro.yaml") && !name.starts_with(FILES));
     if let Some(name) = repro {
         return Ok((BundleContent::Finding(archive.read(&name, MAX_DOCUMENT_BYTES)?, name), version));
     }

@@ -2,30 +2,44 @@
 
 use std::path::Path;
 
-use duress_engine::Failure;
 use duress_engine::replay::{ReplayPlan, ReplayPlanner, ReproHeader, ReproSource, Reproduction, stored_simulation};
+use duress_engine::{Failure, project};
 use duress_hunt::{Anomaly, Property};
 
-use crate::open::{Archive, BundleContent, is_bundle, open};
-use crate::restore::restore;
+use crate::open::{Archive, BundleContent, SIGNATURE, is_bundle, open};
+use crate::restore::{Recipient, restore};
 
 /// Like [`ReplayPlanner::path`], and also accepts a bundle, whose files are unpacked under `out`.
 pub fn plan_replay(planner: &ReplayPlanner<'_>, path: &Path, out: &Path) -> Result<ReplayPlan, Failure> {
     if !is_bundle(path) {
         return planner.path(path);
     }
+    let environment = &|name: &str| std::env::var(name).ok();
+    plan_bundle(planner, path, &Recipient { out, starts: project::default_starts(path), environment })
+}
+
+pub(crate) fn plan_bundle(
+    planner: &ReplayPlanner<'_>,
+    path: &Path,
+    recipient: &Recipient<'_>,
+) -> Result<ReplayPlan, Failure> {
     match open(path)? {
-        (BundleContent::Finding(bytes, name), _) => planner.file(&bytes, &name, path),
+        (BundleContent::Finding(bytes, name), _) => {
+            let (repro, source) = duress_engine::replay::parse(planner.engine, &bytes, &name, path)?;
+            planner.machines(repro, source)
+        }
         (BundleContent::Simulation(scenario, violated), _) => {
             planner.machines(stored_simulation(planner.engine, &scenario, &violated)?, ReproSource::StoredRun)
         }
         (BundleContent::Run(scenario, violated, recorded, images), version) => {
             let backend = planner.select_backend("bundle", recorded.is_some())?;
-            let (scenario, provenance) = restore(planner, path, &scenario, out)?;
+            let mut archive = Archive::open(path)?;
+            let (scenario, provenance) = restore(planner, &mut archive, (&scenario, recorded.as_deref()), recipient)?;
             let checker = violated.into_iter().next();
             let property = Property::stored(checker.as_deref().unwrap_or("linearizable"), &scenario);
-            let anomaly = Anomaly { checker: checker.unwrap_or_default(), signature: String::new() };
-            let reproduction = Archive::open(path)?.json(Reproduction::FILE)?;
+            let signature = archive.field(SIGNATURE)?.unwrap_or_default();
+            let anomaly = Anomaly { checker: checker.unwrap_or_default(), signature };
+            let reproduction = archive.json(Reproduction::FILE)?;
             let simulation = recorded.map(|fingerprint| *fingerprint);
             let header = ReproHeader { simulation, images, reproduction, ..ReproHeader::new(anomaly, None, None) };
             let mut plan = planner.unchanged(backend, scenario, property, header, provenance)?;

@@ -6,8 +6,8 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use duress_secrets::PortableScenario;
 use duress_secrets::{HostDetails, Mask};
 use serde_json::json;
 use serde_yaml::Value;
@@ -17,7 +17,9 @@ use zip::{ZipArchive, ZipWriter};
 use crate::archive::Contents;
 use crate::collect::{Part, PartSource};
 use crate::open::Archive;
-use crate::restore;
+use crate::places::Checkout;
+use crate::tree::{FileScope, ProgramFiles, RunFacts};
+use crate::{restore, unpack};
 
 /// A project folder, and the bundle of a run in it.
 struct Fixture {
@@ -42,8 +44,11 @@ impl Fixture {
 
     /// Bundles `scenario` with `records`, and returns the text of every file in the bundle.
     fn pack(&self, scenario: &str, records: &[(&str, &str)]) -> BTreeMap<String, String> {
-        let portable =
-            PortableScenario::new(&scenario.replace("ROOT", self.root.to_str().unwrap()), true, &[]).unwrap();
+        let scenario = scenario.replace("ROOT", self.root.to_str().unwrap());
+        let here = crate::checkout::here_of(&scenario).unwrap_or_else(|| self.root.clone());
+        let checkout = Checkout { recorded: here.clone(), at_hand: here };
+        let ProgramFiles { portable, layout, .. } =
+            ProgramFiles::new(&scenario, &checkout, RunFacts::default(), FileScope::Project).unwrap();
         let machine = HostDetails { name: "read".into(), home: "/home/ada".into(), ..HostDetails::default() };
         let mask = Mask::for_bundle("", &portable.secrets, &machine);
         let records = [("scenario.yaml", "")].iter().chain(records);
@@ -52,6 +57,8 @@ impl Fixture {
         let contents = Contents {
             parts,
             portable: Some(portable),
+            layout: Some(layout),
+            fingerprint: None,
             mask,
             simulated: false,
             command: "duress replay bug.zip".into(),
@@ -64,7 +71,7 @@ impl Fixture {
             file.read_to_string(&mut text).unwrap();
             (file.name().unwrap().to_string(), text)
         };
-        (0..contents.parts.len() + contents.portable.as_ref().unwrap().files.len() + 1).map(read).collect()
+        (0..contents.parts.len() + contents.portable.as_ref().unwrap().files.len() + 2).map(read).collect()
     }
 
     /// The scenario that `replay` would run.
@@ -73,8 +80,10 @@ impl Fixture {
         let yaml = archive.read("scenario.yaml", 1 << 20).unwrap();
         let environment =
             |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| value.to_string());
-        let restored = restore::unpack(&mut archive, &yaml, &self.root.join("out"), &environment);
-        restored.map(|yaml| serde_yaml::from_str(&yaml).unwrap()).map_err(|error| error.to_string())
+        let unpacked = unpack::unpack(&mut archive, &yaml, &self.root.join("out"), &environment);
+        let unpack::Unpacked { root, layout, scenario } = unpacked.map_err(|error| error.to_string())?;
+        let moved = restore::move_into_bundle(serde_yaml::to_string(&scenario).unwrap(), &layout, &root);
+        Ok(serde_yaml::from_str(&moved).unwrap())
     }
 }
 
@@ -159,8 +168,7 @@ fn a_file_full_of_credentials_is_left_out() {
     let accounts: String = (0..500).map(|number| format!("password=hidden{number}\n")).collect();
     let fixture = Fixture::new(&[("accounts", &accounts)]);
     let files = fixture.pack("target: {here: ROOT, command: [db, '{here}/accounts']}", &[]);
-    assert!(files.keys().eq(["manifest.json", "scenario.yaml"]));
-    assert_eq!(yaml(&files["manifest.json"])["external"][0].as_str(), fixture.root.join("accounts").to_str());
+    assert!(files.keys().eq(["layout.json", "manifest.json", "scenario.yaml"]));
 }
 
 #[test]
@@ -174,7 +182,13 @@ fn a_compose_project_keeps_its_escaping_mounts_and_secrets() {
 ";
     let fixture = Fixture::new(&[("conf/db.ini", "x=1"), ("conf/.git/HEAD", ""), ("b.txt", "hidden 3\n")]);
     let files = fixture.pack(scenario, &[]);
-    assert!(files.keys().eq(["files/project/b.txt", "files/project/conf/db.ini", "manifest.json", "scenario.yaml"]));
+    assert!(files.keys().eq([
+        "files/project/b.txt",
+        "files/project/conf/db.ini",
+        "layout.json",
+        "manifest.json",
+        "scenario.yaml"
+    ]));
     assert_eq!(files.iter().find(|(_, text)| text.contains("hidden")), None);
     let variables = [("PASSWORD", "hidden$1"), ("DURESS_SECRET_A", "hidden2"), ("DURESS_SECRET_B_TXT", "hidden 3")];
     let restored = fixture.unpack(&variables).unwrap();
@@ -195,28 +209,22 @@ fn project_files_are_packed_and_installed_programs_keep_their_paths() {
         ("shared/more.conf", ""),
     ]);
     std::os::unix::fs::symlink("/bin/sh", fixture.root.join("app/test/shell")).unwrap();
+    let git = |arguments: &[&str]| {
+        assert!(Command::new("git").current_dir(fixture.root.join("app")).args(arguments).status().unwrap().success());
+    };
+    git(&["init", "-q"]);
+    git(&["add", "test/wire.py"]);
     let scenario = r#"target: {here: ROOT/app/test, command:
         [ROOT/home/bin/server, "{here}/my client.py", "{here}/../bin/start x", --config=ROOT/shared/db.conf, "{here}/shell"]}"#;
     let files = fixture.pack(scenario, &[]);
     let packed: Vec<&str> = files.keys().filter_map(|name| name.strip_prefix("files/")).collect();
-    assert_eq!(
-        packed,
-        [
-            "other-1/db.conf",
-            "other-1/more.conf",
-            "project/bin/start",
-            "project/test/my client.py",
-            "project/test/wire.py"
-        ]
-    );
+    assert_eq!(packed, ["other-1/db.conf", "project/bin/start", "project/test/my client.py", "project/test/wire.py"]);
     assert!(files["files/project/test/my client.py"].contains("args.password"));
     let restored = fixture.unpack(&[]).unwrap();
     let word = |index: usize| restored["target"]["command"][index].as_str().unwrap();
     let here = Path::new(restored["target"]["here"].as_str().unwrap());
-    assert_eq!(
-        [word(0), word(4)].map(PathBuf::from),
-        ["home/bin/server", "app/test/shell"].map(|name| fixture.root.join(name))
-    );
+    assert_eq!(Path::new(word(0)), fixture.root.join("home/bin/server"));
+    assert_eq!(here.join("shell").read_link().unwrap(), Path::new("/bin/sh"));
     assert_ne!(here.join("../bin/start").metadata().unwrap().permissions().mode() & 0o100, 0);
     let config = Path::new(word(3).strip_prefix("--config=").unwrap());
     assert!(config.starts_with(fixture.root.join("out")) && config.is_file());
@@ -241,6 +249,31 @@ fn a_received_bundle_cannot_write_outside_its_directory() {
         assert!(!fixture.root.join("escaped").exists());
         let mut archive = Archive::open(&fixture.root.join("b.zip")).unwrap();
         assert!(archive.read("manifest.json", 10).unwrap_err().to_string().contains("longer than 10 bytes"));
+    }
+}
+
+#[test]
+fn the_links_of_a_received_bundle_lead_no_write_outside_its_directory() {
+    let fixture = Fixture::new(&[("outside/kept", "mine")]);
+    let entry = |kind: serde_json::Value| {
+        let mut entry = json!({"mode": 0, "modified": [0, 0]});
+        entry.as_object_mut().unwrap().extend(kind.as_object().unwrap().clone());
+        entry
+    };
+    let link = entry(json!({"kind": "link", "target": fixture.root.join("outside")}));
+    for inner in [json!({"kind": "directory"}), json!({"kind": "file"}), json!({"kind": "link", "target": "x"})] {
+        let entries = json!({"files/a": link, "files/a/kept": entry(inner.clone()), "files/a/new": entry(inner)});
+        let mut zip = ZipWriter::new(File::create(fixture.root.join("b.zip")).unwrap());
+        let manifest = json!({"format": 3, "files": {"layout.json": {}}});
+        let layout = json!({"entries": entries});
+        for (name, text) in [("manifest.json", manifest), ("scenario.yaml", json!({})), ("layout.json", layout)] {
+            zip.start_file(name, SimpleFileOptions::default()).unwrap();
+            zip.write_all(text.to_string().as_bytes()).unwrap();
+        }
+        zip.finish().unwrap();
+        assert!(fixture.unpack(&[]).unwrap_err().contains("cannot unpack"));
+        assert_eq!(fs::read_dir(fixture.root.join("outside")).unwrap().count(), 1);
+        assert_eq!(fixture.root.join("outside/kept").metadata().unwrap().permissions().mode() & 0o777, 0o644);
     }
 }
 

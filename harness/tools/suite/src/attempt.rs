@@ -12,9 +12,9 @@ use duress_artifacts::hunt::{rerun_command, store_pages};
 use duress_artifacts::{counterexample, html};
 use duress_checker_api::{Class, Verdict};
 use duress_deploy_api::Backend;
-use duress_deploy_api::view::Surroundings;
 use duress_engine::hunt::{FixCheck, FixReport, Goal, Hunt, HuntRequest};
 use duress_engine::real::{self, LaunchOptions};
+use duress_engine::replay::surroundings;
 use duress_engine::replay::{Provenance, ReproHeader};
 use duress_engine::scenario::duration;
 use duress_engine::simulation::SimulatedRun;
@@ -156,13 +156,22 @@ fn run_processes(
     let (rerun, checkout) = (entry.run_command(scenario), entry.project());
     let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
     checkout.iter().try_for_each(|checkout| checkout.write(&directory))?;
+    let header = ReproHeader::read(&entry.scenario);
+    let recorded = header.as_ref().and_then(|header| header.simulation.as_ref());
+    let provenance = Provenance {
+        checkout,
+        reproduction: header.as_ref().and_then(|header| header.reproduction_on(backend.name())),
+        surroundings: surroundings::as_caller(recorded),
+        needed_variables: recorded.iter().flat_map(|run| run.needed_variables().into_keys()).collect(),
+        ..Provenance::default()
+    };
+    let options = LaunchOptions { surroundings: Some(&provenance.surroundings), ..LaunchOptions::QUIET };
     let report = &mut |checked: &RunResults| html::page(engine, checked, &directory, scenario, &rerun);
-    let checked = real::execute(engine, backend, &directory, scenario, LaunchOptions::QUIET, report)?;
+    let checked = real::execute(engine, backend, &directory, scenario, options, report)?;
     let outcome = Outcome::of_run(&checked, &directory, scenario, rerun);
 
     // One run of a repro says little about a build other than the recorded one.
-    let header =
-        ReproHeader::read(&entry.scenario).filter(|_| outcome.verdict != Verdict::Invalid && !checked.interrupted);
+    let header = header.filter(|_| outcome.verdict != Verdict::Invalid && !checked.interrupted);
     let Some(header) = header else { return Ok(outcome) };
     let anomaly = Anomaly { checker: header.checker.clone(), signature: header.signature.clone() };
     if is_known(&duress_engine::check::known_findings(scenario), &anomaly) {
@@ -172,12 +181,7 @@ fn run_processes(
         scenario,
         anomaly,
         backend,
-        provenance: &Provenance {
-            checkout,
-            reproduction: header.reproduction_on(backend.name()),
-            ..Provenance::default()
-        },
-        surroundings: Surroundings::default(),
+        provenance: &provenance,
         goal: Goal::Answer,
         time: FixCheck::DEFAULT_TIME,
         out,

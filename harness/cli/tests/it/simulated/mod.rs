@@ -2,6 +2,7 @@
 
 mod aiming;
 mod applications;
+mod bundles;
 mod commands;
 mod conformance;
 mod container_limits;

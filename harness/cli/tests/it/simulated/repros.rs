@@ -179,7 +179,10 @@ fn a_replay_has_the_recorded_variables_but_no_credential() {
     let text = with(replay, &[token]);
     assert!(text.contains("INVALID") && !text.contains("DIFFERS"), "{text}");
     let text = with(replay, &[("FLAVOUR", "lime"), token]);
-    assert!(text.contains("The likely cause is the variable FLAVOUR: lime, recorded as plum."), "{text}");
+    assert!(text.contains("INVALID") && !text.contains("DIFFERS"), "{text}");
+    assert!(here.read("duress-runs/store-replay/latest/nodes/n1/log").starts_with("plum"));
+    let text = with(replay, &[]);
+    assert!(text.contains("the variable API_TOKEN: not set, recorded as ***"), "{text}");
 }
 
 #[requires("x86_64", "userns", "ptrace", "cc")]
@@ -191,9 +194,10 @@ fn a_standalone_bundle_brings_the_libraries_that_its_run_has_read() {
     build(&reporter, &format!("-Wl,--no-as-needed,-rpath,{directory} -L{directory} -lextra"), &BUG);
     reporter.json(RUN, 1);
     let here = Workspace::new();
-    let bundle = format!("bundle duress-runs/store/latest --standalone -o {}", here.path("bug.zip").display());
-    assert!(reporter.text(&bundle, 255).contains("--allow-programs"));
-    reporter.json(&format!("{bundle} --allow-programs"), 0);
+    let options = format!("--standalone -o {}", here.path("bug.zip").display());
+    reporter.shell("cp -a duress-runs/store/latest/ received");
+    assert!(reporter.text(&format!("bundle received {options}"), 255).contains("--allow-programs"));
+    assert_eq!(reporter.json(&format!("bundle duress-runs/store/latest {options}"), 0)["replay"], "exact");
     drop((reporter, installed));
     assert_eq!(here.json("replay bug.zip --allow-programs", 1)["same_run"], true);
 }

@@ -9,11 +9,11 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use duress_program_sim_api::{CACHE_NOTE_FILE, LOOKUPS_FILE, READS_FILE, RECORD_FILE, SimulationRecord};
+use duress_program_sim_api::{CACHE_NOTE_FILE, LISTINGS_FILE, LOOKUPS_FILE, READS_FILE, RECORD_FILE, SimulationRecord};
 use serde::{Deserialize, Serialize};
 
 use super::file_hasher::FileHasher;
-use super::inputs::{Inputs, LISTINGS_FILE};
+use super::inputs::Inputs;
 use super::prepared::{NODES, complete_copy};
 use super::{Sandbox, files, root};
 

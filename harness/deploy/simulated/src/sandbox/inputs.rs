@@ -6,15 +6,13 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use duress_deploy_api::view::Surroundings;
-use duress_program_sim_api::{LOOKUPS_FILE, READS_FILE};
+use duress_program_sim_api::{LISTINGS_FILE, LOOKUPS_FILE, READS_FILE};
 use serde::{Deserialize, Serialize};
 
 use super::root::{BASE, RUN_DIRECTORY, staged};
 
 /// The supervisor's [`NamedPaths`], as JSON.
 pub(crate) const NAMED_PATHS: &str = "/duress/named-paths";
-/// The directories that the programs have opened, as a list in JSON.
-pub(super) const LISTINGS_FILE: &str = "listings.json";
 /// The places whose contents the simulation provides.
 const GENERATED: [&str; 6] = [BASE, "/dev", "/etc/hosts", "/etc/resolv.conf", "/proc", "/sys"];
 /// The fingerprint of a run lists this many files of the project, and every repro includes it.

@@ -8,6 +8,7 @@ use duress_fault::TimedFault;
 use duress_hunt::{Anomaly, CaseSize, Example, FailedCheck, FindingRecord, KeptRun, Origin, Property, Purpose};
 use duress_scenario::{Scenario, format_duration};
 
+use super::cluster::ClusterRunner;
 use super::executor::ProgramExecutor;
 use super::journal::TrialKey;
 use super::landmarks::Landmarks;
@@ -16,6 +17,7 @@ use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::settings;
 use super::shrink::{Shrinker, ShrunkRun};
+use super::trials::Trials;
 use crate::hunt::HuntEvent;
 use crate::program_sim::{self, SimulationOptions};
 use crate::project::Project;
@@ -89,8 +91,11 @@ impl ProgramExecutor<'_> {
         if is_active() && confirm > 0 {
             (self.notify)(HuntEvent::Confirming(anomaly));
         }
+        let reduced =
+            (is_active() && runner.batch.is_simulated()).then(|| self.shrink_variables(&mut shrunk)).flatten();
+        let rerunner = reduced.as_ref().unwrap_or(runner);
         let needs_rerun = is_active() && (confirm > 0 || shrunk.outcome.is_unconfirmed);
-        let isolated = needs_rerun.then(|| self.rerun_isolated(&shrunk)).flatten();
+        let isolated = needs_rerun.then(|| self.rerun_isolated(rerunner, &shrunk)).flatten();
         let differs = isolated.as_ref().is_some_and(|rerun| rerun.trace_hash() != shrunk.outcome.trace_hash());
         shrunk.outcome.is_unconfirmed &= isolated.is_none() || differs;
         let substitute = (shrunk.outcome.is_unconfirmed && differs).then(|| self.substitute(anomaly)).flatten();
@@ -101,7 +106,8 @@ impl ProgramExecutor<'_> {
         let (original, first) = substitute.unwrap_or((original, first));
         let nearby =
             Neighbourhood::new(&shrunk.scenario, anomaly, &shrunk.outcome.situation.clone().unwrap_or_default());
-        for rerun in shrinker.confirm(&shrunk.scenario, confirm) {
+        let trials = &Trials { runner: rerunner, ..self.trials() };
+        for rerun in (Shrinker { trials, ..shrinker }).confirm(&shrunk.scenario, confirm) {
             if !runner.batch.is_simulated() {
                 nearby.count(&rerun, reruns.rate.get_or_insert_default());
             }
@@ -132,13 +138,13 @@ impl ProgramExecutor<'_> {
         Some(record)
     }
 
-    fn directory(&self, outcome: &RunOutcome) -> Option<RunDir> {
+    pub(super) fn directory(&self, outcome: &RunOutcome) -> Option<RunDir> {
         self.opened().0.hunted_run(outcome.run.as_ref()?)
     }
 
     /// Carries out the first rerun of a simulated finding in isolation. Its events then belong to the shrunk run too.
-    fn rerun_isolated(&self, shrunk: &ShrunkRun) -> Option<RunOutcome> {
-        let (trials, runner, scenario) = (self.trials(), &self.opened().1, &shrunk.scenario);
+    fn rerun_isolated(&self, runner: &ClusterRunner<'_>, shrunk: &ShrunkRun) -> Option<RunOutcome> {
+        let (trials, scenario) = (self.trials(), &shrunk.scenario);
         let recorded = || trials.recorded(Purpose::Confirm, scenario, 0);
         if !runner.batch.is_simulated() || recorded().is_some() {
             return recorded();

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::{Verdict, text};
 use duress_deploy_api::Backend;
-use duress_deploy_api::view::Surroundings;
 use duress_hunt::{Anomaly, FindingRecord, GRACE, HuntProgress};
 use duress_scenario::Scenario;
 
@@ -18,6 +17,7 @@ use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::probe::{Findings, Goal, Probe};
 use crate::hunt::store;
+use crate::program_sim::RunFingerprint;
 use crate::real::pool::lock;
 use crate::real::{Batch, Keep};
 use crate::replay::{Provenance, Rate, ReproHeader, Reproduction, Situation};
@@ -36,8 +36,6 @@ pub struct FixCheck<'a> {
     pub backend: &'a dyn Backend,
     /// The origin of the programs, and the repro's rate.
     pub provenance: &'a Provenance,
-    /// The inputs that simulated runs take from the recorded one.
-    pub surroundings: Surroundings,
     /// The purpose of the check.
     pub goal: Goal,
     /// No run starts after this time.
@@ -107,6 +105,9 @@ impl FixCheck<'_> {
         directory.make_latest(engine);
         let mut records: Vec<FindingRecord> = Vec::new();
         for (anomaly, scenario, outcome) in &findings.violations {
+            if let Some(run) = outcome.run.as_ref().and_then(|name| directory.hunted_run(name)) {
+                RunFingerprint::mark_needed(&run, self.provenance.needed_variables.clone())?;
+            }
             let Some(mut record) = self.record(&directory, anomaly, scenario, outcome) else { continue };
             record.runs = if *anomaly == self.anomaly { findings.shown } else { findings.other };
             let others = records.iter().filter(|earlier| earlier.property == record.property).count();
@@ -129,7 +130,7 @@ impl FixCheck<'_> {
         started: &dyn Fn(Arc<dyn Interrupt>) -> Result<(), Failure>,
     ) -> Result<Findings, Failure> {
         let batch = Batch::new(engine, self.backend, directory.path(), None, Keep::Failures);
-        let batch = batch.near(&self.anomaly).within(self.surroundings.clone());
+        let batch = batch.near(&self.anomaly).within(self.provenance.surroundings.clone());
         let (jobs, began) = (batch.validate(self.scenario)?, Instant::now());
         started(batch.interrupter())?;
         let runner = ClusterRunner::new(engine, batch);

@@ -38,6 +38,8 @@ pub const GDB_SOCKET: &str = "gdb.sock";
 pub const LOOKUPS_FILE: &str = "lookups.json";
 /// The existing files among those that the programs have opened or executed, without links in their paths.
 pub const READS_FILE: &str = "reads.json";
+/// The directories among those that the programs have opened, and so may have listed.
+pub const LISTINGS_FILE: &str = "listings.json";
 /// One line that says how a [preparation](SimulationOptions::is_preparation) has used the cache of prepared disks.
 pub const CACHE_NOTE_FILE: &str = "cache.txt";
 /// Stands for the value of a variable that holds a credential.

@@ -156,5 +156,5 @@ fn a_bundle_replays_with_the_dependencies_in_the_checkout_of_its_recipient() {
     sender.shell(&format!("mv bug.zip node_modules {destination}"));
     drop(sender);
     let output = recipient.text("replay bug.zip --allow-programs", 1);
-    assert!(output.contains("is mounted in its place") && output.contains("1 of 1 run repeated exactly"), "{output}");
+    assert!(output.contains("1 of 1 run repeated exactly"), "{output}");
 }
