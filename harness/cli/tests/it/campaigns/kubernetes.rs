@@ -147,7 +147,7 @@ exec "$duress" "$@""#,
     // The API server accepts the job with a warning, although it will reject the pods.
     let labels = json!({ "metadata": { "labels": { "pod-security.kubernetes.io/enforce": "restricted" } } });
     assert_eq!(request("PATCH", "api/v1/namespaces/default", &labels)["kind"], "Namespace");
-    let line = "campaign submit strict --engine kubernetes --kubeconfig kubeconfig --image duress --shards 1 -- hunt";
+    let line = "campaign submit strict --engine kubernetes --kubeconfig kubeconfig --image duress --shards 1 -- hunt --target paxos";
     let mut command = workspace.command(line);
     command.env("HOME", workspace.path("")).env_remove("KUBECONFIG");
     let output = printed(&finish(command));

@@ -72,18 +72,18 @@ fn mistakes_are_refused_before_anything_is_submitted() {
         finish(command)
     };
     for (line, message) in [
-        ("-- hunt", "add --engine"),
+        ("-- hunt --target paxos", "add --engine"),
         ("--engine slurm -- run", "unrecognized subcommand"),
         ("--engine slurm -- hunt --no-such-flag", "--no-such-flag"),
         ("--engine slurm -- hunt none.yaml", "cannot read none.yaml"),
-        ("--engine slurm -- hunt --also nothing", "unknown fault"),
-        ("--engine slurm -- hunt --runs 1", "fewer than the 2 shards"),
+        ("--engine slurm -- hunt --target paxos --also nothing", "unknown fault"),
+        ("--engine slurm -- hunt --target paxos --runs 1", "fewer than the 2 shards"),
         ("--engine slurm -- hunt --junit=a.xml", "remove --junit"),
-        ("--engine slurm -- validate", "add --matrix"),
+        ("--engine slurm -- validate --target paxos", "add --matrix"),
         ("--engine slurm -- suite s.yaml", "s.yaml"),
-        ("--engine slurm --image x -- hunt", "--image applies only"),
-        ("--engine slurm --sbatch-option --array=1 -- hunt", "controls --array"),
-        ("--engine kubernetes -- hunt", "needs --image"),
+        ("--engine slurm --image x -- hunt --target paxos", "--image applies only"),
+        ("--engine slurm --sbatch-option --array=1 -- hunt --target paxos", "controls --array"),
+        ("--engine kubernetes -- hunt --target paxos", "needs --image"),
         ("--engine kubernetes --image x -- hunt s.yaml", "outside the shared volume"),
     ] {
         let output = run(&format!("submit c --shards 2 {line}"));
@@ -93,7 +93,7 @@ fn mistakes_are_refused_before_anything_is_submitted() {
             printed(&output)
         );
     }
-    let script = printed(&run("submit c --shards 2 --engine slurm --dry-run --memory 1GiB -- hunt"));
+    let script = printed(&run("submit c --shards 2 --engine slurm --dry-run --memory 1GiB -- hunt --target paxos"));
     assert!(script.starts_with("#!/bin/sh\n") && script.contains("\n#SBATCH --mem=1024M\n"), "{script}");
     workspace.write("suite.yaml", "runs: [{scenario: s.yaml}]");
     for (rest, warns) in [
@@ -108,7 +108,7 @@ fn mistakes_are_refused_before_anything_is_submitted() {
     }
     assert!(!workspace.path("c").exists());
 
-    assert_eq!(run("submit c --shards 2 --engine slurm -- hunt").status.code(), Some(254));
+    assert_eq!(run("submit c --shards 2 --engine slurm -- hunt --target paxos").status.code(), Some(254));
     assert_eq!(run("collect c").status.code(), Some(2));
     assert_eq!(run("status c --engine kubernetes").status.code(), Some(255));
     workspace.write("c/campaign.json", &workspace.read("c/campaign.json").replace("\"duress-", "\"other,duress-"));

@@ -60,7 +60,9 @@ fn valid_runs_leave_no_files() {
 fn options_that_do_not_apply_are_refused() {
     let workspace = Workspace::new();
     workspace.write("kv.yaml", VOLATILE);
-    for arguments in ["--tries 2", "--confirm 2", "--resume", "kv.yaml --also upgrade", "kv.yaml --resume"] {
+    for arguments in
+        ["s.yaml --tries 2", "s.yaml --confirm 2", "s.yaml --resume", "kv.yaml --also upgrade", "kv.yaml --resume"]
+    {
         assert_eq!(workspace.run(&format!("hunt {arguments} --runs 1")).0, 255, "{arguments}");
     }
 }

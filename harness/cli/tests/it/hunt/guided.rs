@@ -26,7 +26,7 @@ fn the_search_follows_from_the_limits_and_the_faults() {
         let prints_bound = hunt["statistics"].as_str().unwrap().contains("95 %");
         assert_eq!(prints_bound, hunt["independent_runs"].as_u64() >= Some(30), "{arguments}");
     }
-    for arguments in ["script.yaml --search guided", "--runs 2 --corpus c", "--search best"] {
+    for arguments in ["script.yaml --search guided", "plan.yaml --runs 2 --corpus c", "plan.yaml --search best"] {
         assert_eq!(workspace.run(&format!("hunt {arguments} --json")).0, 255, "{arguments}");
     }
 }

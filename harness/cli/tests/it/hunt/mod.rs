@@ -197,7 +197,8 @@ fn every_extra_fault_can_be_asked_for_and_shows_in_the_coverage() {
     let known = ["leader", "follower", "candidate", "recovering", "dead node", "nobody", "client"];
     for kind in ["power-loss", "slow-disk", "full-disk", "clock-jump", "clock-rate", "slow"] {
         assert!(listed.contains(kind), "{listed}");
-        let results = hunt(&format!("--faults none --also {kind} --duration 2s --rate 50 --seed 1 --runs 20"), 0);
+        let results =
+            hunt(&format!("--target paxos --faults none --also {kind} --duration 2s --rate 50 --seed 1 --runs 20"), 0);
         let rows: Vec<_> = results["coverage"].as_array().unwrap().iter().filter(|row| row["what"] == kind).collect();
         assert!(rows.iter().any(|row| row["count"].as_u64() > Some(0)), "{kind}: {rows:#?}");
         assert!(rows.iter().all(|row| known.contains(&row["whom"].as_str().unwrap())), "{kind}: {rows:#?}");
