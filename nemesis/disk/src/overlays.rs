@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 pub enum Overlay {
     /// The image.
     Root,
-    /// The directory of the host that has this number.
-    HostDirectory(usize),
+    /// A directory of the host, by its number and that of its part.
+    HostDirectory(usize, usize),
 }
 
 /// The `st_dev` of each overlay, as it was last mounted.

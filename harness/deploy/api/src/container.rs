@@ -28,8 +28,8 @@ pub struct ContainerSpec {
     pub ulimits: BTreeMap<String, Ulimit>,
     /// Host name aliases that resolve on the nodes' hosts.
     pub names: Vec<String>,
-    /// The directories of this machine that the backend provides to the container, and never writes. A directory has
-    /// the same number in all containers of a run.
+    /// The directories and single files of this machine that the backend provides to the container, and never writes. Each
+    /// has the same number in all containers of a run, and may be missing.
     pub host_directories: BTreeMap<usize, PathBuf>,
 }
 

@@ -13,6 +13,6 @@ mod users;
 
 pub use container::{Container, Runtime};
 pub use entry::{IMAGE_VARIABLE, enter, entered_device};
-pub use host_directory::{HostDirectory, Masks, announced_overlay, create_mask, run_outputs};
+pub use host_directory::{HostDirectory, Layers, Provision, announced_overlay, prepare_layers, run_outputs};
 pub use image::{Digest, FileIndex, ImageFile, PinnedImage, RunImages, UnpackedImage, cache_directory, user_cache};
 pub use users::{FileStatus, SystemCall, Users};

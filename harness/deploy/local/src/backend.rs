@@ -14,7 +14,7 @@ use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_containers::{HostDirectory, Masks};
+use duress_containers::{HostDirectory, Layers};
 use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::data::{DataOperation, DataReport};
@@ -118,7 +118,7 @@ impl Backend for LocalBackend {
     ) -> Result<Box<dyn Deployment>, Error> {
         let deployment = self.up(hosts, options)?;
         let spare = options.directory.join(HostDirectory::SPARE);
-        HostDirectory::mount_all(containers, Masks::ForRun(&options.directory), &spare).map_err(Error::failed)?;
+        HostDirectory::mount_all(containers, Layers::ForRun(&options.directory), &spare).map_err(Error::failed)?;
         Ok(deployment)
     }
 

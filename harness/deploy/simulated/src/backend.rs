@@ -6,7 +6,7 @@ use std::io;
 use std::os::fd::IntoRawFd;
 use std::path::{Path, PathBuf};
 
-use duress_containers::{HostDirectory, Masks};
+use duress_containers::{HostDirectory, Layers};
 use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::view::ViewSpec;
 use duress_deploy_api::{
@@ -84,8 +84,12 @@ impl Backend for Simulator {
         containers: &[ContainerSpec],
     ) -> Result<Box<dyn Deployment>, Error> {
         let deployment = self.up(hosts, options)?;
-        HostDirectory::mount_all(containers, Masks::Prepared(sandbox::MASKS.as_ref()), sandbox::SPARE_LAYER.as_ref())
-            .map_err(Error::failed)?;
+        HostDirectory::mount_all(
+            containers,
+            Layers::Prepared(sandbox::MOUNT_LAYERS.as_ref()),
+            sandbox::SPARE_LAYER.as_ref(),
+        )
+        .map_err(Error::failed)?;
         Ok(deployment)
     }
 

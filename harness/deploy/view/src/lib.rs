@@ -22,6 +22,6 @@ mod view;
 pub use confine::confine;
 pub use entry::{HostEntry, enter_root, has_ordinary_user};
 pub use layer::can_hold_layer;
-pub use mounts::{bind, bind_read_only, mount_tmpfs};
+pub use mounts::{MountTable, bind, bind_read_only, mount_tmpfs};
 pub use user::caller;
 pub use view::{MACHINE_SHARED_MEMORY, SPARE_LAYERS, View, cover_file, mount_own_tmp, staged};

@@ -17,10 +17,11 @@ use nix::sys::stat::Mode;
 pub(crate) const NONE: Option<&str> = None;
 
 /// The type of the file system at each mount point of the calling thread.
-pub(crate) struct MountTable(BTreeMap<PathBuf, Vec<u8>>);
+pub struct MountTable(BTreeMap<PathBuf, Vec<u8>>);
 
 impl MountTable {
-    pub(crate) fn read() -> io::Result<MountTable> {
+    /// Reads the current table.
+    pub fn read() -> io::Result<MountTable> {
         let mut mounts = BTreeMap::new();
         for line in fs::read("/proc/thread-self/mounts")?.split(|byte| *byte == b'\n') {
             let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
@@ -32,7 +33,7 @@ impl MountTable {
     }
 
     /// The mount points inside a directory.
-    pub(crate) fn below<'a>(&'a self, directory: &'a Path) -> impl Iterator<Item = &'a Path> {
+    pub fn below<'a>(&'a self, directory: &'a Path) -> impl Iterator<Item = &'a Path> {
         let points = self.0.range(directory.to_owned()..).map(|(point, _)| point.as_path());
         points.take_while(move |point| point.starts_with(directory)).filter(move |point| *point != directory)
     }

@@ -35,12 +35,11 @@ fn is_time(name: &[u8]) -> bool {
     name.get(8) == Some(&b'T') && name.get(15) == Some(&b'Z') && name[..8].iter().all(u8::is_ascii_digit)
 }
 
-/// Makes `mask` a layer of overlayfs that has a whiteout for each of the [`run_outputs`].
-pub fn create_mask(source: &Path, run: &Path, mask: &Path) -> io::Result<()> {
-    fs::create_dir_all(mask)?;
-    for output in run_outputs(source, run)? {
-        let whiteout = mask.join(&output);
-        if !source.join(&output).exists() || whiteout.exists() {
+/// Makes `mask` a layer of overlayfs that has a whiteout for each of these relative paths of `source`.
+pub(super) fn hide(source: &Path, outputs: &[&Path], mask: &Path) -> io::Result<()> {
+    for output in outputs {
+        let whiteout = mask.join(output);
+        if !source.join(output).exists() || whiteout.exists() {
             continue;
         }
         // A directory shows the attributes of its highest layer.

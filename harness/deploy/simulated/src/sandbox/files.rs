@@ -5,15 +5,16 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, symlink};
 use std::path::Path;
 
+use duress_containers::{Layers, prepare_layers};
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 
 use super::relocate::RelocatedScenario;
-use super::root::{self, MASKS, SPARE_LAYER, sorted_entries, staged};
+use super::root::{self, MOUNT_LAYERS, SPARE_LAYER, sorted_entries, staged};
 
-/// Binds the sources of bind mounts, and creates the masks that hide the directory of runs, which holds `run`.
+/// Binds the sources of bind mounts, and prepares their layers without the directory of runs, which holds `run`.
 pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Result<()> {
-    if !scenario.layered.is_empty() {
+    if !scenario.sources.is_empty() {
         let spare = run.join(duress_containers::HostDirectory::SPARE);
         fs::create_dir_all(&spare)?;
         fs::create_dir(staged(SPARE_LAYER))?;
@@ -21,11 +22,10 @@ pub(super) fn stage_mounts(scenario: &RelocatedScenario, run: &Path) -> io::Resu
     }
     for (path, original) in scenario.mounts.iter().filter(|(_, original)| original.exists()) {
         root::bind_read_only(original, path)?;
-        for layered in &scenario.layered {
-            let Ok(inside) = layered.strip_prefix(path) else { continue };
-            let mask = staged(MASKS).join(layered.strip_prefix("/").unwrap_or(layered));
-            duress_containers::create_mask(&original.join(inside), run, &mask)?;
-        }
+    }
+    for (path, original) in &scenario.sources {
+        prepare_layers(original, run, &Layers::place(&staged(MOUNT_LAYERS), path))
+            .map_err(|error| io::Error::other(format!("cannot mount {}: {error}", original.display())))?;
     }
     Ok(())
 }

@@ -48,7 +48,7 @@ use prepared::PreparationInputs;
 pub(crate) use prepared::wait_for_preparation;
 pub use relocate::RelocatedScenario;
 pub use root::{EXECUTABLE, RUN_DIRECTORY};
-pub(crate) use root::{IMAGE_CACHE, MASKS, SPARE_LAYER};
+pub(crate) use root::{IMAGE_CACHE, MOUNT_LAYERS, SPARE_LAYER};
 
 /// The exit code for a harness or infrastructure failure.
 const INFRASTRUCTURE: i32 = 254;

@@ -20,8 +20,8 @@ pub struct RelocatedScenario {
     pub(crate) yaml: String,
     /// The sources of a Compose project's bind mounts: the machine's path for each new one.
     pub(super) mounts: BTreeMap<PathBuf, PathBuf>,
-    /// The new paths of the directories in `mounts` that become layers of overlays.
-    pub(super) layered: Vec<PathBuf>,
+    /// The same, including the sources that lie inside others.
+    pub(super) sources: BTreeMap<PathBuf, PathBuf>,
     /// For each bind mount of a service, its path in the container and its source on the machine.
     pub(crate) targets: Vec<(PathBuf, PathBuf)>,
 }
@@ -68,8 +68,8 @@ impl RelocatedScenario {
             let inner: PathBuf = new.iter().chain(path.iter().skip(outer.iter().count())).collect();
             *source = inner.to_string_lossy().replace('$', "$$").into();
             self.mounts.insert(new, outer.clone());
+            self.sources.insert(inner, path.clone());
         }
-        self.layered = project[LAYERED_DIRECTORIES].as_sequence().into_iter().flatten().filter_map(host_path).collect();
         serde_yaml::to_string(&project).map_err(io::Error::other)
     }
 }

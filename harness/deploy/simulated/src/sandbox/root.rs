@@ -19,8 +19,8 @@ pub(crate) const BASE: &str = "/duress";
 pub const EXECUTABLE: &str = "/duress/bin/duress";
 /// The cache of container images, in a run that has any.
 pub(crate) const IMAGE_CACHE: &str = "/duress/cache";
-/// The layers that hide the output of runs in the directories that containers mount.
-pub(crate) const MASKS: &str = "/duress/masks";
+/// The prepared layers of the files and directories that containers mount.
+pub(crate) const MOUNT_LAYERS: &str = "/duress/layers";
 /// A directory on the real disk for the changes to those directories, which tmpfs cannot hold before Linux 6.6.
 pub(crate) const SPARE_LAYER: &str = "/duress/spare-layer";
 

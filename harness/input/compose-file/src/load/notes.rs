@@ -25,10 +25,12 @@ pub(super) fn add(root: &mut Node, unset: BTreeSet<String>, omitted: Vec<String>
     collect_variables(root, &mut secrets);
     secrets.retain(|(name, value)| is_secret_variable(name, value));
     let pair = |(name, value): (&str, &str)| root.with(Value::Map(vec![Entry::new(name, root.with_text(value))]));
-    let notes: [(&str, Vec<Node>); 3] = [
+    let notes: [(&str, Vec<Node>); 4] = [
         (UNSET_VARIABLES, unset.into_iter().map(|name| root.with_text(name)).collect()),
         (OMITTED_FILES, omitted.into_iter().map(|name| root.with_text(name)).collect()),
         (SECRET_VARIABLES, secrets.into_iter().map(pair).collect()),
+        // The target adds this one after the load, so it comes last.
+        (LAYERED_DIRECTORIES, Vec::new()),
     ];
     for (key, new) in notes {
         let earlier = root.remove(key);

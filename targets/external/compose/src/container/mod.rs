@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 
 pub(crate) use duress_deploy_api::guest::paths::SHARED;
 pub(crate) use launch::{Launch, Stage};
-pub(crate) use mounts::{Backing, Mounted, VolumeSeed, add_host_names, disk_name};
+pub(crate) use mounts::{ARCHIVE_ROOT, Backing, Mounted, VolumeSeed, add_host_names, disk_name};
 pub(crate) use resolver::{RESOLVER_ADDRESS, Record, Zone};
 pub(crate) use routes::Routes;
 pub(crate) use step::{ServiceStep, Task};

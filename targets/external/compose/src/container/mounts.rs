@@ -2,14 +2,16 @@
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::{MetadataExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
-use duress_containers::HostDirectory;
+use duress_containers::{HostDirectory, Provision};
 use duress_deploy_api::guest::paths;
+use nix::fcntl::{OFlag, open};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::stat::Mode;
 use nix::sys::statfs::{FUSE_SUPER_MAGIC, statfs};
 use nix::sys::statvfs::statvfs;
 use serde::{Deserialize, Serialize};
@@ -35,9 +37,9 @@ pub(crate) enum Backing {
     Private(PathBuf),
     /// `subpath` of a directory on the node's disk or on the shared volume.
     Directory { path: PathBuf, subpath: PathBuf, seed: VolumeSeed },
-    /// `subpath` of the [`HostDirectory`] with this number, whose changes go to the disk of `node`. Under an engine, the
-    /// directory is copied to `path` on that disk.
-    Layered { number: usize, node: String, path: PathBuf, subpath: PathBuf },
+    /// `subpath` of the [`HostDirectory`] with this number. If a node is its only `writer`, the changes go to that node's
+    /// disk. `path` is the place for an empty source, and for the writer's copy under an engine.
+    Host { number: usize, writer: Option<String>, path: PathBuf, subpath: PathBuf },
 }
 
 /// The initial content of a directory.
@@ -46,15 +48,12 @@ pub(crate) enum VolumeSeed {
     Empty,
     /// The image's files at the mount's target.
     Image,
-    Archive(PathBuf),
     /// The files of a directory.
     Copy(PathBuf),
 }
 
-impl VolumeSeed {
-    /// The name of the top entry of an archive.
-    pub(crate) const ARCHIVE_ROOT: &str = "root";
-}
+/// The name of the top entry of an archive.
+pub(crate) const ARCHIVE_ROOT: &str = "root";
 
 /// The directory of an anonymous volume on the node's disk. It cannot collide with the name of a volume.
 pub(crate) fn disk_name(target: &Path) -> String {
@@ -101,12 +100,18 @@ pub(super) fn apply(
     mounts.sort_by(|a, b| a.target.cmp(&b.target));
     let open = |mount: &Mounted| mount.open().map_err(failed(format!("prepare {}", mount.target.display())));
     let sources = mounts.iter().map(open).collect::<io::Result<Vec<_>>>()?;
+    let mut inner_read_only = Vec::new();
     for (mount, source) in mounts.iter().zip(sources) {
         mount.attach(source).map_err(failed(format!("mount {}", mount.target.display())))?;
+        if mount.read_only {
+            inner_read_only.extend(mount.open_inner_mounts()?);
+        }
     }
     fs::create_dir_all(working_dir).map_err(failed(format!("create {}", working_dir.display())))?;
-    let read_only = mounts.iter().filter(|mount| mount.read_only).map(|mount| mount.target.as_path());
-    for target in read_only.chain(read_only_root.then_some(Path::new("/"))) {
+    let mut read_only: Vec<PathBuf> = inner_read_only.iter().map(path_of).collect();
+    read_only.extend(mounts.iter().filter(|mount| mount.read_only).map(|mount| mount.target.clone()));
+    read_only.extend(read_only_root.then(|| "/".into()));
+    for target in &read_only {
         // In a user namespace, a remount must repeat these flags. statvfs(3) uses the same bits for them.
         let kept = MsFlags::from_bits_truncate(statvfs(target)?.flags().bits())
             & (MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC);
@@ -116,6 +121,10 @@ pub(super) fn apply(
     Ok(())
 }
 
+fn path_of(file: &impl AsRawFd) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
 impl Mounted {
     /// Creates the storage unless it exists, and opens it. A tmpfs has none.
     fn open(&self) -> io::Result<Option<File>> {
@@ -123,17 +132,29 @@ impl Mounted {
             Backing::Tmpfs(_) => return Ok(None),
             Backing::Private(archive) => unpack(archive)?,
             Backing::Directory { path, subpath, seed } => self.create(path, subpath, seed)?,
-            Backing::Layered { number, node, path, subpath } => {
-                let directory = HostDirectory::new(SHARED, *number);
-                if directory.has_layers() {
-                    let disk = path.parent().unwrap_or(path);
-                    directory.mount_private(node, disk)?.join(subpath)
-                } else {
-                    self.create(path, subpath, &VolumeSeed::Copy(directory.common()))?
+            Backing::Host { number, writer, path, subpath } => {
+                let host = HostDirectory::new(SHARED, *number);
+                match (host.provision(), writer) {
+                    (Provision::Nothing, _) => self.create(path, subpath, &VolumeSeed::Empty)?,
+                    (_, None) => self.create(&host.common(), subpath, &VolumeSeed::Empty)?,
+                    (Provision::Copy, Some(_)) => self.create(path, subpath, &VolumeSeed::Copy(host.common()))?,
+                    (Provision::Layers, Some(node)) => {
+                        host.mount_private(node, path.parent().unwrap_or(path))?.join(subpath)
+                    }
                 }
             }
         };
         File::open(source).map(Some)
+    }
+
+    /// Opens the mounts that came along with the attached source, before a later mount can hide them.
+    fn open_inner_mounts(&self) -> io::Result<Vec<OwnedFd>> {
+        let Backing::Host { number, subpath, .. } = &self.backing else { return Ok(Vec::new()) };
+        let mut mounts = Vec::new();
+        for point in HostDirectory::new(SHARED, *number).mount_points(subpath)? {
+            mounts.push(open(&self.target.join(point), OFlag::O_PATH | OFlag::O_CLOEXEC, Mode::empty())?);
+        }
+        Ok(mounts)
     }
 
     /// Creates the directory `path` and its `subpath` unless they exist, and returns the latter.
@@ -148,7 +169,6 @@ impl Mounted {
         if !path.exists() || is_unused()? {
             match seed {
                 VolumeSeed::Image if self.target.is_dir() => copy(&self.target.canonicalize()?, path)?,
-                VolumeSeed::Archive(archive) => copy(&unpack(archive)?, path)?,
                 VolumeSeed::Copy(original) => {
                     let hint = "a large directory may need a higher `target.within`";
                     let _ = writeln!(io::stderr(), "duress: copying the files of {}; {hint}", self.target.display());
@@ -158,7 +178,8 @@ impl Mounted {
             }
             path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
         }
-        let source = path.join(subpath);
+        // A file's path must not end with a slash.
+        let source: PathBuf = path.join(subpath).components().collect();
         if !source.exists() {
             fs::create_dir_all(&source)?;
             let mut parents = source.ancestors().skip(1).take_while(|parent| parent.starts_with(path));
@@ -178,8 +199,7 @@ impl Mounted {
         if let Backing::Tmpfs(options) = &self.backing {
             mount_tmpfs(&self.target, options)?;
         } else if let Some(source) = source {
-            let source = format!("/proc/self/fd/{}", source.as_raw_fd());
-            mount(Some(source.as_str()), &self.target, NONE, MsFlags::MS_BIND, NONE)?;
+            mount(Some(&path_of(&source)), &self.target, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)?;
         }
         Ok(())
     }
@@ -212,7 +232,7 @@ fn unpack(archive: &Path) -> io::Result<PathBuf> {
         archive.unpack(&staging)?;
         fs::rename(staging, &directory)?;
     }
-    Ok(directory.join(VolumeSeed::ARCHIVE_ROOT))
+    Ok(directory.join(ARCHIVE_ROOT))
 }
 
 /// A free path beside `directory`, at which to prepare its files. A fault can kill this process, and the next start must

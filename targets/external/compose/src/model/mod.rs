@@ -27,7 +27,7 @@ const MAX_ERRORS: usize = 10;
 #[derive(Debug, Default)]
 pub(crate) struct Project {
     pub(crate) services: Vec<Service>,
-    /// The mounted directories that are not copied. The index of each is its number in the run.
+    /// The mounted directories that had files when the project was loaded.
     pub(crate) layered: Vec<PathBuf>,
     pub(crate) report: ComposeDiagnostics,
 }

@@ -90,7 +90,7 @@ fn bind(path: String, create: bool, field: &Field<'_>) -> Result<Source> {
     let is_kernel = ["/proc", "/sys", "/dev"].iter().any(|top| path.starts_with(top)) && !path.starts_with("/dev/shm");
     if is_socket || is_kernel || path.parent().is_none() {
         return field
-            .unsupported(&format!("{} is part of the host, and nodes get only copies of files", path.display()));
+            .unsupported(&format!("{} is part of the host, and nodes get only its ordinary files", path.display()));
     }
     Ok(Source::Bind { path, create })
 }
@@ -115,7 +115,7 @@ fn named_volume(item: &Field<'_>, root: &Field<'_>, report: &mut ComposeDiagnost
     if mount_options.split(',').any(|option| option == "bind" || option == "rbind") {
         return bind(options.at("device").text()?, true, &options);
     } else if !options.map()?.is_empty() {
-        return options.unsupported("a volume is a directory on the node's disk, or a copy of a host directory");
+        return options.unsupported("a volume is a directory on the node's disk, or a directory of the host");
     }
     // Older files have the name below `external`.
     let external = definition.at("external");

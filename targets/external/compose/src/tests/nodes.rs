@@ -173,11 +173,13 @@ secrets: {key: {environment: KEY}}";
         let home = |backing| match backing {
             Backing::Directory { path, .. } if path.starts_with(SHARED) => "shared",
             Backing::Directory { path, .. } if path.starts_with(&disk) => "disk",
-            _ => "copy",
+            Backing::Host { writer: Some(_), .. } => "disk",
+            Backing::Host { .. } => "common",
+            _ => "text",
         };
         storage::prepare(&layout, node, &[], &disk).unwrap().into_iter().map(|mount| home(mount.backing)).collect()
     };
-    assert_eq!(homes(0), ["disk", "disk", "shared", "disk", "copy", "copy", "shared", "copy"]);
+    assert_eq!(homes(0), ["disk", "disk", "shared", "disk", "common", "common", "common", "text"]);
     assert_eq!([homes(2), homes(3)], [["shared"]; 2]);
     assert_eq!(layout.service(0).mounts[7].target, Path::new("/run/secrets/key"));
     assert!(!fixture.directory.path().join("new").exists());

@@ -25,10 +25,10 @@ exec sleep infinity
 ";
 const SYNCED: &str = "file whole host synced whole 5:6 ../duress-r* 52428800";
 
-/// A checkout that is too large to copy, with these services and one `test` in the service `app`.
+/// A large checkout with these services and one `test` in the service `app`.
 fn checkout(mut services: Value, test: &str) -> Workspace {
     let workspace = Workspace::new();
-    workspace.install_in_root("sh cat chown find rm sleep stat sync");
+    workspace.install_in_root("sh cat chown find rm sleep stat sync tail");
     workspace.save_image(json!({"Cmd": ["sh", "-c", ":>/dev/shm/up; exec sleep infinity"]}));
     workspace
         .shell("rm -r root; mkdir -p src/deleted; echo host | tee src/file src/deleted/file; truncate -s 50M large");
@@ -97,6 +97,64 @@ fn services_that_share_a_checkout_see_the_same_files() {
     let (_machine, workspace) = (share_machine(), shared_checkout());
     for backend in ["local", "sim"] {
         run(&workspace, workspace.command(&with_fault(backend, "kill: app1")));
+        workspace.assert_verdict("s", "commands", "valid");
+    }
+}
+
+/// The command, in a mount namespace in which `script` has run. It cannot remove the mounts that the script makes.
+fn after_mounting(workspace: &Workspace, script: &str, line: &str) -> Command {
+    let duress = workspace.command(line);
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "sh", "-ec", script, "sh"]);
+    command.arg(duress.get_program()).args(duress.get_args()).current_dir(workspace.path(""));
+    command.envs(duress.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command
+}
+
+#[requires("userns", "x86_64")]
+#[test]
+fn mounted_files_of_any_size_are_ordinary() {
+    let test = r#"[ $(stat -c %s /huge) = 2147483651 ]; [ $(tail -c 3 /huge) = end ]; (:>/large-ro) && exit 1
+        echo more >>/large; [ $(stat -c %s /large) = 62914565 ]; [ $(stat -c %s /inline/large) = 62914560 ]
+        echo changed >/file; :>/new/file; [ -z "$(find /duress -name neighbour)" ]"#;
+    let volumes = ["./in/huge:/huge", "./in/large:/large", "./large:/large-ro:ro", "./src/file:/file", "./new:/new"];
+    let volumes = [&volumes[..], &["./inline:/inline"]].concat();
+    let (_machine, workspace) = (share_machine(), checkout(json!({"app": {"volumes": volumes}}), test));
+    workspace.shell("mkdir in inline; cd in; truncate -s 2G huge; printf end >>huge; truncate -s 60M large ../inline/large; :>neighbour");
+    // A project that is written in the scenario has the same mounts.
+    let inline = format!("file: {}", json!(workspace.read("compose.yaml") + "\n"));
+    for scenario in [workspace.read("s.yaml"), workspace.read("s.yaml").replace("file: compose.yaml", &inline)] {
+        workspace.write("s.yaml", &scenario);
+        for backend in ["local", "sim"] {
+            run(&workspace, workspace.command(&with_fault(backend, "kill: app1")));
+            workspace.assert_verdict("s", "commands", "valid");
+            assert_eq!(workspace.shell("stat -c %s in/large; echo new*"), "62914560\nnew*\n");
+        }
+    }
+}
+
+#[requires("userns", "fuse", "x86_64")]
+#[test]
+fn a_checkout_may_have_other_file_systems_below_it() {
+    const MOUNTS: &str = r#"mkdir -p deep/target; mount -t tmpfs tmpfs deep/target; echo built >deep/target/tool
+        echo top >top; echo host >bound; mount --bind deep/target/tool bound; truncate -s 65M huge
+        "$@"; [ "$(echo $(cat top bound deep/target/*))" = "top built built" ]"#;
+    let test = r#"[ "$(echo $(cat /app/deep/target/tool /app/bound /view/deep/target/tool /top))" = "built built built top" ]
+        [ $(stat -c %s /app/huge /huge | tail -n 1) = 68157440 ]
+        for file in /app/top /app/bound /app/deep/target/tool /app/deep/target/new /top; do echo changed >$file; done
+        ! (:>/view/deep/target/new)"#;
+    let private = json!({"command": "/app/writer", "volumes": [".:/app", "marks:/marks", "./deep:/view/deep:ro", "./top:/top", "./huge:/huge"]});
+    let mut shared = json!({"app": private, "other": {"volumes": ["marks:/marks"]}});
+    let (_machine, workspace) = (share_machine(), checkout(shared.clone(), test));
+    for backend in ["local", "sim"] {
+        let command = after_mounting(&workspace, MOUNTS, &with_fault(backend, "power-loss: app1"));
+        assert_eq!(run(&workspace, command), SYNCED, "{backend}");
+        workspace.assert_verdict("s", "commands", "valid");
+    }
+    shared["other"]["volumes"] = json!([".:/code"]);
+    let workspace = checkout(shared, test);
+    for backend in ["local", "sim"] {
+        run(&workspace, after_mounting(&workspace, MOUNTS, &with_fault(backend, "kill: app1")));
         workspace.assert_verdict("s", "commands", "valid");
     }
 }

@@ -28,7 +28,8 @@ struct Difference {
 const DIFFERENCES: &[Difference] = &[
     // File permissions are not enforced.
     Difference { query: "write /private/", docker: "Permission denied", duress: "written" },
-    // The files of the user who runs Duress belong to root in a container.
+    // A mounted file belongs to the user who examines it.
+    Difference { query: "stat /app", docker: "65534:65534", duress: "70:80" },
     Difference { query: "stat /app", docker: "65534:65534", duress: "0:0" },
     // The simulator also hides their exact mode, and does not report `noexec`.
     Difference { query: "stat /app on sim", docker: "65534:65534 40777", duress: "0:0 40755" },
