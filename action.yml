@@ -10,7 +10,7 @@ inputs:
   shard:
     description: The shard to run in a job matrix, such as 2/5 (default 1/1)
   runs-dir:
-    description: Directory for stored runs and reports (default duress-runs)
+    description: Directory for stored runs, whose logs may hold secrets (default duress-runs)
   from-source:
     description: Set to true to build the action's own commit instead of downloading a release
     default: "false"

@@ -37,17 +37,21 @@ jobs:
           sarif_file: ${{ steps.duress.outputs.sarif }}
           # An upload closes the alerts of its category that it lacks, so each suite and shard has its own.
           category: duress-${{ github.event_name == 'schedule' && 'nightly' || 'suite' }}-${{ matrix.shard }}
-      - name: Upload reports and histories
+      - name: Upload reports and repros
         if: always()
         uses: actions/upload-artifact@v7
         with:
           name: duress-${{ matrix.shard }}
-          # Run directories hold your secrets unmasked. If the artifacts are public, upload only **/report.html.
-          # The upload would follow the links to the latest runs, and try to read the pipes of Maelstrom nodes.
+          # These files are masked. The histories and logs next to them may hold secrets; see `duress explain secrets`.
           path: |
-            duress-runs
-            !duress-runs/**/latest
-            !duress-runs/**/nodes/*/pipes
+            duress-runs/*/2*/report.html
+            duress-runs/*/2*/*.repro.yaml
+            duress-runs/*/2*/scenario.yaml
+            duress-runs/*/2*/project.json
+            duress-runs/*/2*/results.json
+            duress-runs/*/2*/hunt.json
+            duress-runs/*/2*/suite.json
+            ${{ steps.duress.outputs.junit }}
           retention-days: 14
       - name: Upload failing seeds
         if: always()

@@ -53,8 +53,17 @@ duress:
   artifacts:
     when: always
     expire_in: 2 weeks
-    # Run directories hold your secrets unmasked. If the artifacts are public, keep only duress-runs/**/report.html.
-    paths: [duress-runs, duress-seeds, junit.xml]
+    # These files are masked. The histories and logs next to them may hold secrets; see `duress explain secrets`.
+    paths:
+      - duress-runs/*/2*/report.html
+      - duress-runs/*/2*/*.repro.yaml
+      - duress-runs/*/2*/scenario.yaml
+      - duress-runs/*/2*/project.json
+      - duress-runs/*/2*/results.json
+      - duress-runs/*/2*/hunt.json
+      - duress-runs/*/2*/suite.json
+      - duress-seeds
+      - junit.xml
     reports: {junit: junit.xml}
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"

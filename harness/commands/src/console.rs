@@ -170,7 +170,10 @@ pub(crate) fn wants_json() -> bool {
 
 /// Prints a command's output as one JSON object.
 pub(crate) fn json(scenario: Option<&Scenario>, output: &impl json::CommandOutput) {
-    write(escaped(&format!("{:#}\n", object(scenario, output))).as_bytes());
+    let text = format!("{:#}\n", object(scenario, output));
+    let text =
+        MASKS.read().unwrap_or_else(PoisonError::into_inner).values().fold(text, |text, mask| mask.json(&text).0);
+    write(escaped(&text).as_bytes());
 }
 
 /// Merges a command's output with the fields that all commands share.

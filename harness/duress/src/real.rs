@@ -134,7 +134,12 @@ pub fn replay_processes(repro: impl AsRef<Path>, runs: u32, options: &RunOptions
 }
 
 fn temporary_directory() -> Result<TempDir, Failure> {
-    tempfile::tempdir().map_err(|e| Failure::infrastructure("cannot create a temporary directory", e))
+    // The scenario and the logs may hold secrets.
+    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    tempfile::Builder::new()
+        .permissions(private)
+        .tempdir()
+        .map_err(|e| Failure::infrastructure("cannot create a temporary directory", e))
 }
 
 /// A temporary directory, and the scenario's file in it.

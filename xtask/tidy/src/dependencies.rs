@@ -33,7 +33,7 @@ const RULES: &[Rule] = &[
     Rule {
         crates: &["harness/engine/hunt", "harness/input/scenario"],
         except: &[],
-        may_use: &[APIS, SCHEDULING, &["harness/executors/machine-sim", "harness/input/yaml"]],
+        may_use: &[APIS, SCHEDULING, &["harness/executors/machine-sim", "harness/input/secrets", "harness/input/yaml"]],
         forbidden: NOT_PURE,
     },
     Rule { crates: &["harness/executors/model-check"], except: &[], may_use: &[APIS], forbidden: &[SYSTEM, TERMINAL] },

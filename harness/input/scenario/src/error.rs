@@ -35,6 +35,8 @@ struct SourceLine {
 
 /// The maximum number of characters shown of a source line.
 const MAX_LINE_WIDTH: usize = 120;
+/// The size of the largest file that is searched for secrets as a whole.
+const MAX_BLANKED_BYTES: usize = 64 << 10;
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -101,7 +103,7 @@ impl Problem {
         let (file, line, column, source_line) = match location {
             SourceLocation::Text { line, column, width } => {
                 let (line, column) = clamp_position(text, line, column);
-                (file.to_string(), line, column, source_line(&duress_secrets::blank(text), line, column, width))
+                (file.to_string(), line, column, source_line(text, line, column, width))
             }
             SourceLocation::Option(option) | SourceLocation::Implicit(option) => (option.to_string(), 0, 0, None),
             SourceLocation::Whole => (file.to_string(), 0, 0, None),
@@ -120,16 +122,18 @@ fn clamp_position(text: &str, line: usize, column: usize) -> (usize, usize) {
 
 /// A part of a line around a column.
 fn source_line(text: &str, line: usize, column: usize, width: usize) -> Option<SourceLine> {
-    let full = text.lines().nth(line.checked_sub(1)?)?;
+    // Other lines may show that a word is a secret. The search for those is too slow for a huge file.
+    let blanked = (text.len() <= MAX_BLANKED_BYTES).then(|| duress_secrets::blank(text));
+    let full = blanked.as_deref().unwrap_or(text).lines().nth(line.checked_sub(1)?)?;
     let at = column.saturating_sub(1);
     let start = if at < MAX_LINE_WIDTH * 3 / 4 { 0 } else { at - MAX_LINE_WIDTH / 2 };
     let normalize = |c: char| if c.is_control() { ' ' } else { c };
     let excerpt: String = full.chars().skip(start).take(MAX_LINE_WIDTH).map(normalize).collect();
-    let excerpt = excerpt.trim_end();
+    let excerpt = duress_secrets::blank(excerpt.trim_end());
     let length = excerpt.chars().count();
     let before = (at - start).min(length);
     let underlined = width.clamp(1, (length - before).max(1));
-    Some(SourceLine { text: excerpt.to_string(), before, underlined })
+    Some(SourceLine { text: excerpt, before, underlined })
 }
 
 /// Truncates user input and replaces control characters, for use in a message.

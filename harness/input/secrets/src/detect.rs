@@ -112,7 +112,7 @@ fn is_version_range(value: &str) -> bool {
         let release = word.split(['-', '+']).next().unwrap_or_default();
         let parts: Vec<&str> = release.trim_start_matches(['^', '~', '<', '>', '=', 'v']).split('.').collect();
         let is_number = |part: &&str| matches!(*part, "x" | "*") || part.len() <= 4 && part.parse::<u16>().is_ok();
-        parts.iter().all(is_number) && (parts.len() > 1 || word.starts_with(['^', '~', '<', '>']))
+        parts.iter().all(is_number) && (parts.len() > 1 || value.starts_with(['^', '~', '<', '>']))
     };
     let first = value.split([' ', ',', '(']).find(|word| word.contains(char::is_alphanumeric));
     ["npm:", "workspace:"].iter().any(|protocol| value.starts_with(protocol)) || first.is_some_and(is_version)

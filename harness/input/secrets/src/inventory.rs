@@ -7,8 +7,8 @@ use serde_yaml::Value;
 
 use crate::detect::{self, CredentialMatch, Hint, Syntax};
 use crate::files::{self, NamedFiles};
+use crate::references::{self, References};
 use crate::secrets::{self, Secret, Secrets, token};
-use crate::stored::{self, References};
 use crate::variable_file;
 
 /// A file that would raise the number of credentials above this is left out: each needs a variable at replay.
@@ -32,7 +32,7 @@ impl Inventory {
             texts.push(text.clone());
         });
         let mut secrets = Secrets::for_scenario(&scenario);
-        let directory = stored::directory(&scenario);
+        let directory = references::directory(&scenario);
         if let Some(directory) = &directory {
             for (name, value) in References::of(&scenario).read(directory) {
                 // A missing secret keeps its name, so that a bundle still asks for it.

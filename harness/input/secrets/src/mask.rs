@@ -9,7 +9,7 @@ use crate::detect::{self, Syntax};
 use crate::inventory::Inventory;
 use crate::occurrences::{Finder, is_distinctive};
 use crate::secrets::{self, Secrets, splice, token};
-use crate::stored;
+use crate::{references, variable_file};
 
 /// The replacement of a credential that no variable of a bundle stands for.
 const HIDDEN: &str = "***";
@@ -36,18 +36,8 @@ impl HostDetails {
             directory: std::env::current_dir().unwrap_or_default().display().to_string(),
             home: std::env::home_dir().unwrap_or_default().display().to_string(),
             name: name.trim().to_owned(),
-            variables: HostDetails::variables(),
+            variables: variable_file::environment(),
         }
-    }
-
-    /// The environment of this process, ordered by name.
-    pub(crate) fn variables() -> Vec<(String, String)> {
-        let as_text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
-            name.into_string().ok().zip(value.into_string().ok())
-        };
-        let mut variables: Vec<_> = std::env::vars_os().filter_map(as_text).collect();
-        variables.sort();
-        variables
     }
 }
 
@@ -78,7 +68,7 @@ impl Mask {
 
     fn with_records(yaml: &str, run: Option<&Path>) -> Mask {
         let scenario: Value = duress_yaml::from_str(yaml).unwrap_or_default();
-        if stored::directory(&scenario).is_none() {
+        if references::directory(&scenario).is_none() {
             return Mask { by_position: false, ..Mask::new(&[], &HostDetails::default()) };
         }
         let mut recorded = Secrets::for_scenario(&scenario);

@@ -164,6 +164,13 @@ impl Finder {
     /// The starts of values before the `mark` of a cut, and their ends after it.
     fn next_to_cut(&self, text: &[u8], mark: Range<usize>) -> Vec<(Range<usize>, usize)> {
         let mut found = Vec::new();
+        // Test runners print long rows of dots.
+        let is_text = |byte: Option<&u8>| byte.is_some_and(|byte| *byte != b'.' && !byte.is_ascii_whitespace());
+        let follows_text = is_text(text[..mark.start].last());
+        let precedes_text = is_text(text.get(mark.end));
+        if !follows_text && !precedes_text {
+            return found;
+        }
         for Needle { text: value, index, is_base64 } in &self.needles {
             let value = value.as_bytes();
             // The start of a path is another path.
@@ -172,8 +179,8 @@ impl Finder {
             }
             // Longer starts are found without a mark.
             let mut lengths = (MIN_CUT_BYTES..value.len().min(UNMISTAKABLE_BYTES)).rev();
-            let start = lengths.find(|length| text[..mark.start].ends_with(&value[..*length]));
-            let mut lengths = (MIN_CUT_BYTES..value.len()).rev();
+            let start = lengths.find(|length| follows_text && text[..mark.start].ends_with(&value[..*length]));
+            let mut lengths = (MIN_CUT_BYTES..if precedes_text { value.len() } else { 0 }).rev();
             let end = lengths.find(|length| text[mark.end..].starts_with(&value[value.len() - length..]));
             let start = start.map(|length| mark.start - length..mark.start);
             for range in start.into_iter().chain(end.map(|length| mark.end..mark.end + length)) {
@@ -228,6 +235,11 @@ fn percent_decoded(text: &[u8]) -> (Vec<u8>, Vec<usize>) {
 mod tests {
     use super::*;
 
+    /// Of overlapping occurrences, a mask replaces the longest.
+    fn longest(finder: &Finder, text: &str) -> Option<Range<usize>> {
+        finder.find(text).into_iter().map(|(range, _)| range).max_by_key(Range::len)
+    }
+
     #[test]
     fn values_are_found_in_every_encoding_and_when_cut_short() {
         let finder = Finder::new(["p@ss/wörd 1", "heron", "production-db-7", "sk7Qw2Lm9Xc4Vb8N"].into_iter());
@@ -245,7 +257,7 @@ mod tests {
             ("in production, task7Q...", None),
             ("Basic YXBwOmhlcm9u", Some("mhlcm9u")),
         ] {
-            assert_eq!(finder.find(text).first().map(|(range, _)| &text[range.clone()]), expected, "{text}");
+            assert_eq!(longest(&finder, text).map(|range| &text[range]), expected, "{text}");
         }
     }
 
@@ -256,8 +268,7 @@ mod tests {
         for before in ["", "a", "me", "me:"] {
             for alphabet in [STANDARD_NO_PAD, URL_SAFE_NO_PAD] {
                 let text = alphabet.encode(format!("{before}{value}"));
-                let (range, _) = finder.find(&text).remove(0);
-                assert_eq!(range, before.len() * 8 / 6..text.len(), "{text}");
+                assert_eq!(longest(&finder, &text), Some(before.len() * 8 / 6..text.len()), "{text}");
             }
         }
     }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::files::small_text;
-use crate::source::Passages;
+use crate::passages::Passages;
 use crate::variable_file;
 
 /// A search lists this many directory entries, nearest first, in about 20 ms.

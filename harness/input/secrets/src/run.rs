@@ -6,6 +6,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use crate::inventory::Inventory;
@@ -118,11 +119,10 @@ fn kept(directory: &Path) -> Vec<Secret> {
 
 fn write(directory: &Path, secrets: &[Secret]) -> io::Result<()> {
     let path = directory.join(SECRETS_FILE);
-    if secrets.is_empty() {
-        return fs::remove_file(path).or_else(|e| if e.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(e) });
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ if secrets.is_empty() => return Ok(()),
+        _ => {}
     }
-    // Only its owner can read a temporary file.
-    let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    file.write_all(&serde_json::to_vec(secrets)?)?;
-    file.persist(path).map(drop).map_err(|failure| failure.error)
+    File::options().write(true).create_new(true).mode(0o600).open(path)?.write_all(&serde_json::to_vec(secrets)?)
 }

@@ -13,9 +13,9 @@ use serde_yaml::Value;
 
 use crate::detect;
 use crate::detect::{CredentialMatch, Hint, MARK, Syntax};
-use crate::mask::HostDetails;
 use crate::occurrences::{Finder, is_distinctive, stands_alone};
 use crate::project::ProjectFiles;
+use crate::variable_file;
 
 /// The key under which a loaded Compose project lists its secret variables, each as `{NAME: value}`.
 pub const SECRET_VARIABLES: &str = "x-secret-variables";
@@ -136,7 +136,7 @@ impl Secrets {
     /// Adds the secrets that any program in the directory `here` can read: those of the environment, and of the `.env`
     /// files at any depth.
     pub fn add_ambient(&mut self, here: &Path) {
-        for (name, value) in HostDetails::variables() {
+        for (name, value) in variable_file::environment() {
             self.add_variable(&name, &value, "the environment", MIN_AMBIENT_BYTES);
         }
         for file in &ProjectFiles::around(here).variable_files {

@@ -14,6 +14,15 @@ pub(crate) fn has_private_name(path: &Path) -> bool {
     (name.starts_with(".env") || name.ends_with(".env") || name == ".flaskenv") && !is_template
 }
 
+/// The variables of this process, ordered by name.
+pub(crate) fn environment() -> Vec<(String, String)> {
+    let variables =
+        std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let mut variables: Vec<_> = variables.collect();
+    variables.sort();
+    variables
+}
+
 /// The variables that a file assigns, in order.
 pub(crate) fn parse(text: &str) -> Vec<(String, String)> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");

@@ -119,6 +119,17 @@ fn checked_trial(
 
 /// Verifies each part of the scenario. A failed check means that the verdict of a full run would be unreliable.
 pub fn diagnose(engine: &Engine, options: &Options<'_>) -> Result<Vec<Check>, Failure> {
+    let mut checks = run_checks(engine, options)?;
+    // The checks quote logs, replies and commands.
+    let mask = read(engine, options, &[])?.mask();
+    for check in &mut checks {
+        mask.rewrite(&mut check.found);
+        check.fix = mask.identifier(&check.fix);
+    }
+    Ok(checks)
+}
+
+fn run_checks(engine: &Engine, options: &Options<'_>) -> Result<Vec<Check>, Failure> {
     if options.select_backend == Some(SIM) {
         let scenario = read(engine, options, &[])?;
         if !program_sim::applies(engine, &scenario) {

@@ -29,8 +29,9 @@ fn reference_lists_exactly_the_scenario_keys() {
         judges: &[],
     };
     let scenario = "{target: paxos, hosts: {image: any}, log_patterns: {add: [corrupt]}, steps: [{at: 1s, load: stop}], \
-         known_findings: [{property: panic, reason: open}], faults: {kinds: [partition, wipe], port: 80}}";
-    let written = Scenario::parse(scenario, "", &[], &plugins).unwrap().to_yaml();
+         known_findings: [{property: panic, reason: open}], faults: {kinds: [partition, wipe], port: 80}, \
+         secrets: {TOKEN: null}}";
+    let written = Scenario::parse_stored(scenario, "", &plugins).unwrap().to_yaml();
     let written: Value = serde_yaml::from_str(&written).unwrap();
     let keys = |value: &Value| -> Vec<String> {
         value.as_mapping().unwrap().keys().map(|key| standard(key.as_str().unwrap()).to_owned()).collect()

@@ -1,3 +1,5 @@
+//! Texts with a credential, and texts that only look so.
+
 use super::*;
 
 fn values(text: &str, syntax: Syntax) -> Vec<&str> {

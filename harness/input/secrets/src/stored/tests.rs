@@ -1,4 +1,7 @@
+//! Stores scenarios, and restores them in the same checkout and in another.
+
 use std::fs;
+use std::path::Path;
 
 use super::*;
 
