@@ -60,15 +60,16 @@ fn spellings(value: &str) -> BTreeSet<String> {
 }
 
 /// The characters that depend only on `value` when it is encoded as part of a longer text, such as `user:password`.
-/// They differ for the three positions that its first byte can have in a group.
-fn base64_spellings(value: &str) -> BTreeSet<String> {
+/// They differ for the three positions that its first byte can have in a group, so each comes with its position.
+fn base64_spellings(value: &str) -> BTreeSet<(String, usize)> {
     let mut all = BTreeSet::new();
     for offset in 0..3 {
         let bytes = [&[0; 2][..offset], value.as_bytes()].concat();
         let own = (offset * 8).div_ceil(6)..bytes.len() * 8 / 6;
         if own.len() >= MIN_BASE64_CHARS {
             all.extend(
-                [STANDARD_NO_PAD, URL_SAFE_NO_PAD].map(|alphabet| alphabet.encode(&bytes)[own.clone()].to_owned()),
+                [STANDARD_NO_PAD, URL_SAFE_NO_PAD]
+                    .map(|alphabet| (alphabet.encode(&bytes)[own.clone()].to_owned(), offset)),
             );
         }
     }
@@ -87,7 +88,8 @@ struct Needle {
     text: String,
     /// The index of the value.
     index: usize,
-    is_base64: bool,
+    /// For Base64, the position of the value in its first group of three bytes.
+    base64_offset: Option<usize>,
 }
 
 /// Searches for many values at once.
@@ -104,8 +106,12 @@ impl Finder {
         for (index, value) in values.enumerate().filter(|(_, value)| is_distinctive(value)) {
             let mut plain = spellings(value);
             plain.extend(as_signature(value));
-            needles.extend(plain.into_iter().map(|text| Needle { text, index, is_base64: false }));
-            needles.extend(base64_spellings(value).into_iter().map(|text| Needle { text, index, is_base64: true }));
+            needles.extend(plain.into_iter().map(|text| Needle { text, index, base64_offset: None }));
+            needles.extend(base64_spellings(value).into_iter().map(|(text, offset)| Needle {
+                text,
+                index,
+                base64_offset: Some(offset),
+            }));
         }
         let starts = needles.iter().map(|needle| &needle.text.as_bytes()[..needle.text.len().min(UNMISTAKABLE_BYTES)]);
         let starts = AhoCorasick::new(starts).expect("bounded inputs have far fewer than 2^31 bytes of values");
@@ -152,8 +158,8 @@ impl Finder {
             if length < value.len() && !(accepts_cut && is_cut(value, length, &text[range.end..])) {
                 continue;
             }
-            if needle.is_base64 {
-                found.push((with_edges(text, range), needle.index));
+            if let Some(offset) = needle.base64_offset {
+                found.push((with_edges(text, range, offset), needle.index));
             } else if stands_alone(text, &range) {
                 found.push((range, needle.index));
             }
@@ -171,7 +177,7 @@ impl Finder {
         if !follows_text && !precedes_text {
             return found;
         }
-        for Needle { text: value, index, is_base64 } in &self.needles {
+        for Needle { text: value, index, base64_offset } in &self.needles {
             let value = value.as_bytes();
             // The start of a path is another path.
             if value.starts_with(b"/") {
@@ -184,7 +190,8 @@ impl Finder {
             let end = lengths.find(|length| text[mark.end..].starts_with(&value[value.len() - length..]));
             let start = start.map(|length| mark.start - length..mark.start);
             for range in start.into_iter().chain(end.map(|length| mark.end..mark.end + length)) {
-                let is_part = if *is_base64 { range.len() >= MIN_BASE64_CHARS } else { stands_alone(text, &range) };
+                let is_part =
+                    if base64_offset.is_some() { range.len() >= MIN_BASE64_CHARS } else { stands_alone(text, &range) };
                 if is_part && !is_common(&String::from_utf8_lossy(&text[range.clone()])) {
                     found.push((range, *index));
                 }
@@ -205,9 +212,9 @@ fn is_cut(value: &[u8], length: usize, rest: &[u8]) -> bool {
 }
 
 /// Extends a range of Base64 by the characters that have some bits of the value, and by the padding.
-fn with_edges(text: &[u8], mut range: Range<usize>) -> Range<usize> {
+fn with_edges(text: &[u8], mut range: Range<usize>, offset: usize) -> Range<usize> {
     let is_digit = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/-_".contains(byte);
-    range.start -= usize::from(text[..range.start].last().is_some_and(is_digit));
+    range.start -= usize::from(offset > 0 && text[..range.start].last().is_some_and(is_digit));
     range.end += usize::from(text.get(range.end).is_some_and(is_digit));
     range.end += text[range.end..].iter().take(2).take_while(|byte| **byte == b'=').count();
     range
