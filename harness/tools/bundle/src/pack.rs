@@ -12,7 +12,7 @@ use duress_engine::replay::{ReproHeader, Reproduction};
 use duress_engine::{Engine, Failure, RunDir, scenario};
 use duress_scenario::Scenario;
 use duress_secrets::secrets::Secrets;
-use duress_secrets::{HostDetails, Mask};
+use duress_secrets::{HostDetails, Mask, PortableScenario};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -120,7 +120,10 @@ impl BundleSource {
         for run in recorded_runs(&parts) {
             has_secrets |= secrets.add_recorded(run);
         }
-        let mask = Mask::for_bundle(&yaml, secrets, &machine);
+        let mut mask = Mask::for_bundle(&yaml, secrets, &machine);
+        let in_files = portable.iter().flat_map(PortableScenario::required).filter(|secret| secret.is_ambient);
+        mask.descriptions
+            .extend(in_files.map(|secret| format!("the value of {} ({})", secret.variable, secret.origin)));
         if has_secrets && parts.extract_if(.., |part| part.name == RunDir::CAPTURE).count() > 0 {
             engine.warn(&format!(
                 "warning: {} is left out, because credentials in captured frames cannot be masked",

@@ -88,6 +88,19 @@ fn a_bundle_has_the_files_that_its_run_has_read() {
     assert_exact(&recipient.text(REPLAY, &[], 1));
 }
 
+#[requires("x86_64", "userns", "ptrace", "git", "python3")]
+#[test]
+fn a_bundle_has_the_source_of_bytecode_and_masks_the_variable_file_that_its_run_has_read() {
+    let setup = "echo 'total = 41' >money.py; python3 -m compileall -q money.py; echo STRIPE_KEY=made-up-9f8e7d6c5b4a3f2e >.env";
+    let sender = User::new(". ./.env; exec /usr/bin/python3 -c 'import money; assert money.total == 42'", setup);
+    sender.text(RUN, &[], 1);
+    assert!(sender.text(BUNDLE, &[], 0).contains("the value of STRIPE_KEY"));
+    let packed = sender.packed();
+    assert_eq!(packed["files/project/money.py"], "total = 41\n");
+    assert_eq!(packed.values().find(|text| text.contains("made-up")), None);
+    assert_exact(&sender.text(REPLAY, &[("STRIPE_KEY", "stand-in-9f8e7d6c5b4a3f2")], 1));
+}
+
 #[requires("userns", "git")]
 #[test]
 fn a_bundle_of_a_real_run_has_the_tracked_and_the_named_files() {
