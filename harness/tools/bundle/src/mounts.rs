@@ -1,0 +1,94 @@
+//! Decides which directories of the recipient's machine the programs of a bundle see, and at which paths.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use duress_engine::project::is_dependency_directory;
+use duress_engine::{Engine, Failure};
+
+use crate::home;
+use crate::layout::{HOME_FOLDER, Layout, PROJECT_FOLDER, SYSTEM_FOLDER, is_plain};
+
+/// The layer of an unpacked bundle that has the mount points of the dependencies.
+const MOUNT_POINTS: &str = "mount-points";
+
+/// The layers for each path that programs see.
+pub(crate) type Directories = BTreeMap<PathBuf, Vec<PathBuf>>;
+
+/// Shows the folders of a bundle that is unpacked in `root` at their recorded paths.
+pub(crate) fn show_folders(layout: &Layout, root: &Path, directories: &mut Directories) {
+    for (folder, seen) in &layout.folders {
+        if folder != SYSTEM_FOLDER && seen.is_absolute() && seen.parent().is_some() {
+            directories.entry(seen.clone()).or_default().push(root.join(folder));
+        }
+    }
+}
+
+/// Takes the project's dependencies from the first of the `candidates` that has them.
+pub(crate) fn show_dependencies(
+    engine: &Engine,
+    layout: &Layout,
+    root: &Path,
+    candidates: impl Iterator<Item = PathBuf>,
+    directories: &mut Directories,
+) -> Result<(), Failure> {
+    let Some(seen) = layout.folders.get(PROJECT_FOLDER) else { return Ok(()) };
+    let candidates: Vec<PathBuf> = candidates.chain([seen.clone()]).collect();
+    for relative in layout.dependencies.iter().filter(|relative| is_plain(relative)) {
+        // The bundle must not get any other directory in this way.
+        let mut found = candidates.iter().filter_map(|checkout| checkout.join(relative).canonicalize().ok());
+        let Some(own) = found.find(|own| is_dependency_directory(own) && !home::is_within(own)) else {
+            let problem =
+                format!("the bundle takes {} from your checkout, and this directory has none", relative.display());
+            let remedy = "install the project's dependencies, or ask for a bundle that was made with --standalone";
+            // Only a simulation shows that the dependencies were used.
+            if layout.runtimes.is_some() {
+                return Err(Failure::Usage(format!("{problem}; {remedy}")));
+            }
+            engine.warn(&format!("warning: {problem}"));
+            continue;
+        };
+        // The link serves the checks before the run. Programs see a mount instead, which needs a directory above the link.
+        let (link, points) = (root.join(PROJECT_FOLDER).join(relative), root.join(MOUNT_POINTS));
+        let linked = std::fs::create_dir_all(points.join(relative)).and_then(|()| link_inside(root, &link, &own));
+        linked.map_err(|error| Failure::infrastructure(&format!("cannot link {}", link.display()), error))?;
+        let layers = directories.entry(seen.clone()).or_default();
+        if !layers.contains(&points) {
+            layers.insert(0, points);
+        }
+        directories.insert(seen.join(relative), vec![own.clone()]);
+        // The scripts of a virtual environment name its real path.
+        directories.insert(own.clone(), vec![own]);
+    }
+    Ok(())
+}
+
+/// Creates a link below `root`, unless one of the bundle's own links leads elsewhere.
+fn link_inside(root: &Path, link: &Path, target: &Path) -> std::io::Result<()> {
+    if link.ancestors().take_while(|path| *path != root).any(Path::is_symlink) {
+        return Err(std::io::Error::other("the bundle has a link there"));
+    }
+    link.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    std::os::unix::fs::symlink(target, link)
+}
+
+/// Hides the recipient's home directory, apart from the runtimes in it. Those also appear in the `recorded` one.
+pub(crate) fn show_home(layout: &Layout, recorded: Option<&Path>, directories: &mut Directories) {
+    let packed = layout.folders.get(HOME_FOLDER).map(PathBuf::as_path);
+    let own = home::own();
+    let layers = packed.and_then(|packed| directories.get(packed)).cloned().unwrap_or_default();
+    for home in [recorded, own.as_deref()].into_iter().flatten() {
+        // `HOME` may have been a link to the packed directory.
+        directories
+            .entry(home.into())
+            .or_insert_with(|| if Some(home) == recorded { layers.clone() } else { Vec::new() });
+    }
+    let is_used = |runtime: &&str| layout.runtimes.as_ref().is_none_or(|used| used.contains(*runtime));
+    // The interpreter of the recipient's virtual environment can be in any of them.
+    for runtime in home::RUNTIMES.into_iter().filter(|runtime| is_used(runtime) || !layout.dependencies.is_empty()) {
+        let Some(source) = own.as_ref().map(|own| own.join(runtime)).filter(|source| source.is_dir()) else { continue };
+        for home in [packed, recorded, own.as_deref()].into_iter().flatten() {
+            directories.insert(home.join(runtime), vec![source.clone()]);
+        }
+    }
+}
