@@ -31,6 +31,11 @@ impl User {
     #[track_caller]
     fn text(&self, line: &str, variables: &[(&str, &str)], code: i32) -> String {
         let mut command = self.0.command(line);
+        // Each further variable makes the search for the needed ones longer.
+        let own: Vec<_> = command.get_envs().map(|(name, _)| name.to_owned()).collect();
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name != "PATH" && !own.contains(name)) {
+            command.env_remove(name);
+        }
         command.current_dir(self.0.path("project")).env("HOME", self.0.path("")).envs(variables.iter().copied());
         let (actual, text) = transcript(command);
         assert_eq!(actual, Some(code), "{line}: {text}");
@@ -192,7 +197,7 @@ fn a_received_bundle_keeps_no_write() {
     let sender = User::new("echo new >>\"$1\"; exit 1", "");
     let shared = tempfile::tempdir().unwrap();
     let (directory, file) = (shared.path().display(), shared.path().join("file"));
-    let workload = format!("{{kind: tests, when: once, command: [sh, test.sh, {directory}/file]}}");
+    let workload = format!("{{kind: tests, when: once, command: [sh, test.sh, {directory}/file], here: .}}");
     let scenario =
         format!("name: test\ntarget: {{kind: host}}\nworkload: {workload}\nfaults: none\nkeep: [{directory}]");
     sender.0.write("project/test.yaml", &scenario);

@@ -209,9 +209,8 @@ fn a_bundle_replays_with_the_dependencies_in_the_checkout_of_its_recipient() {
     sender.json("run s.yaml --backend sim --seed 1", 1);
     let recipient = Workspace::new();
     let destination = recipient.path("").display().to_string();
-    sender.shell(&format!("mv image-cache image.tar {destination}"));
     sender.text("bundle duress-runs/s/latest --output bug.zip", 0);
-    sender.shell(&format!("mv bug.zip node_modules {destination}"));
+    sender.shell(&format!("mv bug.zip image.tar node_modules {destination}"));
     drop(sender);
     let output = recipient.text("replay bug.zip --allow-programs", 1);
     assert!(output.contains("1 of 1 run repeated exactly"), "{output}");
