@@ -43,13 +43,13 @@ impl Surroundings {
             .unwrap_or_default()
     }
 
-    /// The path at which programs see a path of the machine.
+    /// The path at which programs see a path of the machine. If they also see it at its own path, this is the other one.
     pub fn seen(&self, path: &Path) -> PathBuf {
         let layers =
             self.directories.iter().flat_map(|(key, layers)| layers.iter().map(move |layer| (key.as_path(), layer)));
         let layers = layers.chain(self.root.iter().map(|root| (Path::new("/"), root)));
         let matches = layers.filter_map(|(key, layer)| Some((key, path.strip_prefix(layer).ok()?)));
-        match matches.min_by_key(|(_, rest)| rest.components().count()) {
+        match matches.min_by_key(|(key, rest)| (rest.components().count(), joined(key, rest) == path)) {
             Some((key, rest)) => joined(key, rest),
             None => path.into(),
         }

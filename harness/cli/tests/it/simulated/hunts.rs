@@ -77,7 +77,8 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
     let fixed = workspace.json(&format!("replay {repro} --allow-programs --search 1ms"), 2);
     assert_eq!((&fixed["search"]["runs"], &fixed["still_occurs"]), (&json!(1), &json!(false)), "{fixed:#}");
     assert_eq!((&fixed["same_run"], &fixed["counts"]["valid"]), (&json!(false), &json!(1)), "{fixed:#}");
-    assert_eq!(fixed["simulation"]["differences"], json!(["changed files: /duress/files/project/broadcast.py"]));
+    let changed = workspace.path("broadcast.py").canonicalize().unwrap();
+    assert_eq!(fixed["simulation"]["differences"], json!([format!("changed files: {}", changed.display())]));
 }
 
 #[requires("userns", "python3")]
