@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
 use std::io;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 use nix::sys::stat::{Mode, SFlag, mknod};
@@ -69,14 +69,25 @@ pub(crate) struct Tree {
     /// The paths that must be directories, because other mounts will cover them. Their own contents do not matter.
     pub(crate) covered: BTreeSet<PathBuf>,
     /// The machine's directories of the user's project.
-    pub(crate) projects: Vec<PathBuf>,
+    projects: Vec<PathBuf>,
 }
 
 impl Tree {
-    pub(crate) fn new(mounts: MountTable, named: Vec<PathBuf>, layers: PathBuf) -> io::Result<Tree> {
+    pub(crate) fn new(
+        mounts: MountTable,
+        named: Vec<PathBuf>,
+        projects: Vec<PathBuf>,
+        layers: PathBuf,
+    ) -> io::Result<Tree> {
         let ownership = Ownership::current()?;
-        let places = writable_places(&named, ownership, &mounts);
-        let (hidden, covered, projects) = Default::default();
+        let mut places = writable_places(&named, ownership, &mounts);
+        for project in projects.iter().filter(|project| places.contains(*project)).collect::<Vec<_>>() {
+            if project.metadata().is_ok_and(|file| ownership.is_foreign(&file) && file.mode() & libc::S_ISVTX == 0) {
+                // It is adopted as a whole.
+                places.retain(|place| place == project || !place.starts_with(project));
+            }
+        }
+        let (hidden, covered) = Default::default();
         Ok(Tree { mounts, ownership, named, places, layers, layer_count: 0, hidden, covered, projects })
     }
 

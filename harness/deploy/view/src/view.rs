@@ -68,14 +68,13 @@ impl View<'_> {
 
     pub(crate) fn mount_with(self, named: Vec<PathBuf>) -> io::Result<()> {
         let View { spec, hidden, spare } = self;
-        let mut tree = prepare_staging(named, spare.as_deref())?;
+        let mut tree = prepare_staging(named, spec.projects.clone(), spare.as_deref())?;
         // In a replay, programs may reach a file by its recorded path as well as by its own.
         let names = |path: &PathBuf| [spec.surroundings.seen(path), path.clone()];
         let kept: BTreeMap<PathBuf, &PathBuf> =
             spec.keep.iter().flat_map(|path| names(path).map(|name| (name, path))).collect();
         tree.hidden = hidden;
         tree.hidden.extend(state_of_processes());
-        tree.projects.clone_from(&spec.projects);
         tree.covered.extend(KERNEL_TREES.map(PathBuf::from));
         tree.covered.extend(spec.surroundings.directories.keys().cloned());
         tree.covered.extend(kept.iter().filter(|(_, path)| path.is_dir()).map(|(seen, _)| seen.clone()));
@@ -100,7 +99,7 @@ impl View<'_> {
 
 /// Gives the programs of a remote `host` a `/tmp` of their own. The entries that hold the `shared` paths stay the machine's.
 pub fn mount_own_tmp(host: &str, shared: impl Iterator<Item = PathBuf>) -> io::Result<()> {
-    let mut tree = prepare_staging(vec!["/tmp".into()], None)?;
+    let mut tree = prepare_staging(vec!["/tmp".into()], Vec::new(), None)?;
     tree.hidden.extend(state_of_processes());
     set_propagation(MsFlags::MS_SHARED)?;
     show_own_tmp(&mut tree, host, "/tmp".as_ref(), "/", &tmp_entries(shared))
@@ -126,7 +125,7 @@ pub(crate) fn named_directories(spec: &ViewSpec) -> Vec<PathBuf> {
     named.iter().filter_map(|path| path.canonicalize().ok()).filter(|path| path.is_dir()).collect()
 }
 
-fn prepare_staging(named: Vec<PathBuf>, spare: Option<&Path>) -> io::Result<Tree> {
+fn prepare_staging(named: Vec<PathBuf>, projects: Vec<PathBuf>, spare: Option<&Path>) -> io::Result<Tree> {
     let mounts = MountTable::read()?;
     mount_tmpfs(STAGING.as_ref(), "mode=755")?;
     for directory in [ROOT, LAYERS, STATE] {
@@ -140,7 +139,7 @@ fn prepare_staging(named: Vec<PathBuf>, spare: Option<&Path>) -> io::Result<Tree
             bind(spare, LAYERS.as_ref())?;
         }
     }
-    Tree::new(mounts, named, LAYERS.into())
+    Tree::new(mounts, named, projects, LAYERS.into())
 }
 
 /// The entries of `/tmp` that stand for processes of the machine, which programs can neither see nor reach. A server would

@@ -33,6 +33,7 @@ mod silent_hosts;
 mod stored_runs;
 mod systems;
 mod textbook;
+mod user_machine;
 mod validate_run;
 mod verdicts;
 mod watch;
