@@ -14,7 +14,7 @@ use nix::sched::{CloneFlags, unshare};
 use crate::entry::{HostEntry, change_root};
 use crate::mounts::set_propagation;
 use crate::user::{become_user, caller};
-use crate::view::View;
+use crate::view::{View, kept_path, named_directories};
 
 /// Whether the machine allows a view. A failed attempt cannot be undone, so a throwaway process makes the first one.
 static IS_AVAILABLE: LazyLock<bool> = LazyLock::new(|| {
@@ -24,11 +24,11 @@ static IS_AVAILABLE: LazyLock<bool> = LazyLock::new(|| {
     trial.status().inspect_err(|error| tracing::debug!("this machine allows no view: {error}")).is_ok()
 });
 
-/// Makes the process of `command` run in a view, so that only its writes to the existing paths `keep` last. It keeps its
+/// Makes the process of `command` run in a view, so that only its writes to the paths `keep` last. It keeps its
 /// network. On a machine without user namespaces, it runs as it is.
 ///
 /// # Errors
-/// If the view of the run that this process belongs to cannot be read.
+/// If the view of the run that this process belongs to cannot be read, or a path cannot be kept.
 pub fn confine(command: &mut Command, keep: &[PathBuf]) -> io::Result<()> {
     if let Some(entry) = HostEntry::of("")? {
         if let Some(variables) = entry.variables() {
@@ -40,7 +40,7 @@ pub fn confine(command: &mut Command, keep: &[PathBuf]) -> io::Result<()> {
         return Ok(());
     }
     if *IS_AVAILABLE {
-        let keep = keep.iter().filter_map(|path| path.canonicalize().ok()).collect();
+        let keep = keep.iter().map(|path| kept_path(path)).collect::<io::Result<_>>()?;
         let projects = Vec::from_iter(command.get_current_dir().and_then(|path| path.canonicalize().ok()));
         add_own_view(command, ViewSpec { keep, projects, ..ViewSpec::default() });
     }
@@ -50,7 +50,7 @@ pub fn confine(command: &mut Command, keep: &[PathBuf]) -> io::Result<()> {
 #[expect(unsafe_code, reason = "the view is mounted between fork and exec")]
 fn add_own_view(command: &mut Command, spec: ViewSpec) {
     // The child must not read the environment, whose lock another thread may hold at the fork.
-    let named = crate::view::named_directories(&spec);
+    let named = named_directories(&spec);
     let enter = move || {
         let (ids, directory) = (caller(), env::current_dir()?);
         // Root needs no user namespace, in which it would lose the files of other users.

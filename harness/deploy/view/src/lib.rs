@@ -24,4 +24,4 @@ pub use entry::{HostEntry, enter_root, has_ordinary_user};
 pub use layer::can_hold_layer;
 pub use mounts::{MountTable, bind, bind_read_only, mount_tmpfs};
 pub use user::caller;
-pub use view::{MACHINE_SHARED_MEMORY, SPARE_LAYERS, View, cover_file, mount_own_tmp, staged};
+pub use view::{MACHINE_SHARED_MEMORY, SPARE_LAYERS, View, cover_file, kept_path, mount_own_tmp, staged};

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::sys::statvfs::{FsFlags, statvfs};
 
-use crate::mounts::{MountTable, bind_read_only, failed, mount_overlay};
+use crate::mounts::{MountTable, bind, bind_read_only, failed, mount_overlay};
 use crate::ownership::{Ownership, is_writable};
 use crate::places::writable_places;
 
@@ -260,7 +260,7 @@ impl Tree {
         if let Some(top) = directory.sources.first() {
             self.ownership.copy_attributes(top, &memory)?;
         }
-        crate::mounts::bind(&memory, &directory.point)?;
+        bind(&memory, &directory.point)?;
         let is_directory_writable = directory.sources.first().is_some_and(|top| is_writable(top));
         let covered: Vec<PathBuf> = directory.inside(&self.covered).map(Path::to_owned).collect();
         for path in &covered {

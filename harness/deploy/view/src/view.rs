@@ -48,6 +48,13 @@ pub fn staged(path: impl AsRef<Path>) -> PathBuf {
     Path::new(ROOT).join(path.strip_prefix("/").unwrap_or(path))
 }
 
+/// The form of a path for [`ViewSpec::keep`]. A missing path becomes a directory.
+pub fn kept_path(path: &Path) -> io::Result<PathBuf> {
+    let created = if path.exists() { Ok(()) } else { fs::create_dir_all(path) };
+    let resolved = created.and_then(|()| path.canonicalize());
+    resolved.map_err(|error| io::Error::other(format!("cannot keep {}: {error}", path.display())))
+}
+
 /// A view that is about to be mounted.
 #[derive(Debug)]
 pub struct View<'a> {

@@ -1,7 +1,7 @@
 //! Tells the sandbox of a run how its programs see the machine.
 
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::fs;
+use std::path::PathBuf;
 
 use duress_deploy_api::view::{Surroundings, ViewNode, ViewSpec};
 use duress_scenario::Scenario;
@@ -31,7 +31,7 @@ impl StoredView {
         }
         let mut keep = Vec::new();
         for path in &scenario.keep {
-            keep.push(kept_path(path).map_err(|e| Failure::Usage(format!("keep: {}: {e}", path.display())))?);
+            keep.push(duress_view::kept_path(path).map_err(|e| Failure::Usage(e.to_string()))?);
         }
         let user = surroundings.user.or_else(|| Some(duress_view::caller()));
         let surroundings = Surroundings { user, ..surroundings.clone() };
@@ -46,14 +46,6 @@ impl Drop for StoredView {
         let _ = fs::remove_file(self.0.join(ViewSpec::FILE));
         let _ = fs::remove_dir_all(self.0.join(duress_view::SPARE_LAYERS));
     }
-}
-
-/// A missing path becomes a directory.
-fn kept_path(path: &Path) -> io::Result<PathBuf> {
-    if !path.exists() {
-        fs::create_dir_all(path)?;
-    }
-    path.canonicalize()
 }
 
 /// The directories that `{here}` stands for, and those in which tests run.

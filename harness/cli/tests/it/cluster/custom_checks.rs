@@ -55,26 +55,27 @@ fn a_checker_program_that_misbehaves_gives_unknown() {
 #[test]
 fn a_program_sees_its_workload_and_a_stored_run_needs_permission_to_start_it() {
     let here = Workspace::new();
-    here.write("check.sh", r#"cat > input; echo '{"verdict": "invalid", "operations": [0]}'"#);
+    here.write("check.sh", r#"cat > kept/input; echo '{"verdict": "invalid", "operations": [0]}'"#);
     let scenario = "
 target: paxos
 workload: [{kind: register, rate: 50}, {kind: set, rate: 50}]
-checkers: [{name: mine, command: [sh, check.sh], workload: set}]";
+checkers: [{name: mine, command: [sh, check.sh], workload: set}]
+keep: [kept]";
     let results = run(&here, scenario, "sim");
     for (checker, verdict) in [("linearizable", "valid"), ("set-replicas", "valid"), ("mine", "invalid")] {
         assert_verdict(&results, checker, verdict);
     }
     let parse = |file: &str| -> Vec<Value> { here.read(file).lines().map(|line| line.parse().unwrap()).collect() };
-    let input = parse("input");
+    let input = parse("kept/input");
     assert!(input.iter().all(|operation| operation["key"].is_null()));
     let mut invocations = parse(&format!("{RUN}/history.jsonl")).into_iter().filter(|event| event["type"] == "invoke");
     assert_eq!(report(&results, "mine")["core"], json!([invocations.position(|event| event["f"] == "add")]));
 
-    std::fs::remove_file(here.path("input")).unwrap();
+    std::fs::remove_file(here.path("kept/input")).unwrap();
     assert_verdict(&here.run(&format!("check {RUN} --json")).1["results"], "mine", "unknown");
     for command in ["replay", "diagram", "bundle"] {
         here.run(&format!("{command} {RUN}"));
-        assert!(!here.path("input").exists(), "{command} ran the program");
+        assert!(!here.path("kept/input").exists(), "{command} ran the program");
     }
     assert_verdict(&here.run(&format!("check {RUN} --allow-programs --json")).1["results"], "mine", "invalid");
 }

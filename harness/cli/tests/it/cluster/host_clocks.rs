@@ -95,20 +95,19 @@ faults:
 fn a_node_shares_its_tmp_with_its_own_commands_only() {
     let _machine = share_machine();
     let folder = tempfile::tempdir_in("/tmp").unwrap();
-    let unrelated = tempfile::tempdir_in("/tmp").unwrap();
-    let unrelated = unrelated.path().file_name().unwrap().to_str().unwrap();
-    let shared = format!("{unrelated}.shared");
+    let existing = tempfile::tempdir_in("/tmp").unwrap();
+    let shared = existing.path().join("shared").display().to_string();
     let commands = format!(
-        r#"  prepare: [{{run: [sh, -c, "cd /tmp && mkdir {unrelated} && echo prepare $(hostname) >>{shared}"]}}]
-  setup: [{{run: [sh, -c, "echo setup $(hostname) >>/tmp/{shared}"], on: each}}]
+        r#"  prepare: [{{run: [sh, -c, "echo prepare $(hostname) >>{shared}"]}}]
+  setup: [{{run: [sh, -c, "echo setup $(hostname) >>{shared}; cp {shared} {{data}}"], on: each}}]
 time: 1s
 faults: none
 "#
     );
     let run = run(folder.path(), &commands, &["--set", "target.nodes=2"]);
     for node in ["n1", "n2"] {
-        let written = fs::read_to_string(run.join(format!("nodes/{node}/tmp/{shared}"))).unwrap();
+        let written = fs::read_to_string(run.join(format!("nodes/{node}/data/shared"))).unwrap();
         assert_eq!(written, format!("prepare {node}\nsetup {node}\n"));
     }
-    assert!(!Path::new("/tmp").join(shared).exists());
+    assert!(!Path::new(&shared).exists());
 }

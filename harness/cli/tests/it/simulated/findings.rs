@@ -36,13 +36,13 @@ fn a_finding_names_only_the_settings_that_it_needs_and_links_its_timeline() {
 
 #[requires("userns", "/usr/bin/python3")]
 #[test]
-fn a_finding_has_the_paths_of_this_machine() {
+fn a_finding_has_paths_relative_to_the_project() {
     let workspace = store();
     workspace.write("worker.py", "import threading, time\nthreading.Timer(0.2, lambda: print('panic: in', __file__, flush=True)).start()\ntime.sleep(99)");
     edit(&workspace, "  port:", "  sidecars: {worker: [/usr/bin/python3, -S, '{here}/worker.py']}\n  port:");
     let hunt = workspace.json(&format!("{HUNT} --runs 1 --shrink 0s --no-report"), 1);
     let summary = hunt["findings"][0]["summary"].as_str().unwrap();
-    assert!(summary.contains(workspace.path("worker.py").to_str().unwrap()), "{summary}");
+    assert!(summary.ends_with("panic: in worker.py"), "{summary}");
 }
 
 #[requires("userns")]

@@ -1,4 +1,4 @@
-//! The simulator's sandbox: independence from the user's surroundings, process faults, and interrupts.
+//! The simulator's sandbox: replays by other users, process faults, and interrupts.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -44,6 +44,8 @@ fn simulation(workspace: &Workspace, program: impl AsRef<std::ffi::OsStr>, durat
     let mut command = Command::new(program);
     command.args(["run", "s.yaml", "--backend", "sim", "--json", "--duration", duration, "--set"]);
     command.arg(format!("faults={faults}")).current_dir(workspace.path(""));
+    // The node prints its variables, and a run does not record the value of one that looks like a secret.
+    command.env_clear();
     command.env("XDG_RUNTIME_DIR", workspace.path("")).env("PATH", "/usr/bin:/bin").env("GREETING", "hello");
     command
 }
@@ -56,34 +58,37 @@ fn valid(command: Command) -> Value {
 
 #[requires("userns", "/usr/bin/python3")]
 #[test]
-fn a_run_does_not_depend_on_the_directory_or_the_environment() {
-    compare_with_a_run_elsewhere(None);
+fn a_replay_does_not_depend_on_the_directory_or_the_environment() {
+    compare_with_a_replay_elsewhere(None);
 }
 
 #[requires("root", "userns", "/usr/bin/python3")]
 #[test]
-fn an_ordinary_user_gets_the_same_run_as_root() {
-    compare_with_a_run_elsewhere(Some(NOBODY));
+fn an_ordinary_user_replays_the_same_run_as_root() {
+    compare_with_a_replay_elsewhere(Some(NOBODY));
 }
 
-fn compare_with_a_run_elsewhere(user: Option<u32>) {
+fn compare_with_a_replay_elsewhere(user: Option<u32>) {
     let (here, elsewhere) = (project(), project());
     let first = valid(simulation(&here, binary_path(), "1s", "none"));
+    let log = format!("{RUN}/nodes/n2/log");
+    let start = format!("hello from n2\n{}", here.path("node.py").display());
+    assert!(here.read(&log).starts_with(&start), "{}", here.read(&log));
 
     elsewhere.write("unrelated.txt", "");
+    here.shell(&format!("cp -rL {RUN} {}", elsewhere.path("received").display()));
     let copy = elsewhere.path("renamed");
     fs::hard_link(binary_path(), &copy).or_else(|_| fs::copy(binary_path(), &copy).map(drop)).unwrap();
-    let mut command = simulation(&elsewhere, copy, "1s", "none");
-    command.env("UNRELATED", "variable").env("HOME", elsewhere.path(""));
+    let mut command = Command::new(copy);
+    command.args(["replay", "received", "--allow-programs", "--json"]).current_dir(elsewhere.path(""));
+    command.env("UNRELATED", "variable").env("HOME", elsewhere.path("")).env("XDG_RUNTIME_DIR", elsewhere.path(""));
     if let Some(id) = user {
-        fs::set_permissions(elsewhere.path(""), fs::Permissions::from_mode(0o777)).unwrap();
+        elsewhere.shell("chmod -R a+rwX .");
         command.uid(id).gid(id);
     }
     let second = valid(command);
 
-    let log = format!("{RUN}/nodes/n2/log");
-    assert!(here.read(&log).starts_with("hello from n2\n/duress/files/project/node.py"), "{}", here.read(&log));
-    assert_eq!(here.read(&log), elsewhere.read(&log));
+    assert_eq!(second["same_run"], true, "{second:#}");
     assert_eq!(first["simulation"]["trace_hash"].as_str().unwrap(), second["simulation"]["trace_hash"]);
 }
 
