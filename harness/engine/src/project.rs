@@ -4,6 +4,9 @@
 //! a directory that has the project's scenario file at the same relative path. Paths into the recorded checkout then lead
 //! into that one.
 
+mod git;
+mod named;
+
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -12,6 +15,8 @@ use duress_hunt::Envelope;
 use serde::{Deserialize, Serialize};
 use serde_yaml::Value;
 
+pub use self::git::WorkTree;
+pub use self::named::Named;
 use crate::{Engine, Failure, RunDir, files};
 
 const PROJECT_FILE: &str = "project.json";

@@ -237,6 +237,9 @@ impl<'a> Batch<'a> {
         is_overdue: &(dyn Fn() -> bool + Sync),
     ) -> BatchRun {
         let began = Instant::now();
+        if !self.is_simulated() {
+            self.watched.add_likely_files(scenario);
+        }
         let directory = match RunDir::create_unlinked(&self.engine, &self.out, folder) {
             Ok(directory) => directory,
             Err(failure) => return BatchRun::new(None, Err(failure), began.elapsed()),

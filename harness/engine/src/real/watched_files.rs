@@ -11,7 +11,8 @@ use duress_scenario::Scenario;
 
 use super::pool::lock;
 use super::view;
-use crate::program_sim::{LOOKUPS_FILE, READS_FILE};
+use crate::program_sim::{self, LOOKUPS_FILE, READS_FILE};
+use crate::project::{Named, WorkTree};
 use crate::{RunDir, files};
 
 /// A Python project has thousands of files, so the check after a valid run is skipped if the last one is this recent.
@@ -43,6 +44,7 @@ impl Version {
 struct State {
     /// By the machine's path and by whether programs have read the file.
     versions: BTreeMap<(PathBuf, bool), Version>,
+    has_likely_files: bool,
     last_check: Option<Instant>,
     changed: Option<PathBuf>,
 }
@@ -64,6 +66,25 @@ impl WatchedFiles {
         lock(&self.state).versions.is_empty()
     }
 
+    /// Adds the files that a real run may read, before the first one. Only the simulator sees what programs do read.
+    pub(super) fn add_likely_files(&self, scenario: &Scenario) {
+        let mut state = lock(&self.state);
+        if std::mem::replace(&mut state.has_likely_files, true) {
+            return;
+        }
+        let mut files = Named::by(&scenario.to_yaml()).paths;
+        files.extend(
+            view::projects(scenario)
+                .iter()
+                .filter_map(|project| WorkTree::below(project))
+                .flat_map(|tree| tree.tracked),
+        );
+        for file in files.into_iter().filter(|file| file.is_file() && !is_kept(scenario, file)) {
+            let version = Version::of(&file, true);
+            state.versions.insert((file, true), version);
+        }
+    }
+
     /// Adds the files of a finished run, and returns a file of any run that has changed.
     pub(super) fn find_change(
         &self,
@@ -77,11 +98,7 @@ impl WatchedFiles {
             let paths: Vec<PathBuf> = files::read_json(&run.path().join(name)).unwrap_or_default();
             used.extend(paths.iter().map(|seen| (surroundings.on_machine(seen), is_read)));
         }
-        // The programs themselves change these.
-        let kept: Vec<PathBuf> =
-            scenario.keep.iter().flat_map(|path| path.canonicalize().into_iter().chain([path.clone()])).collect();
-        used.retain(|(path, _)| !kept.iter().any(|kept| path.starts_with(kept)));
-
+        used.retain(|(path, _)| !is_kept(scenario, path));
         // Elsewhere, as in `/tmp` and in caches, the files of other programs come and go.
         let projects = view::projects(scenario);
         used.retain(|(path, is_read)| *is_read || projects.iter().any(|project| path.starts_with(project)));
@@ -97,9 +114,9 @@ impl WatchedFiles {
             let version = Version::of(&path, is_read);
             state.versions.insert((path, is_read), version);
         }
-        if state.changed.is_none()
-            && !(is_valid && state.last_check.is_some_and(|last| last.elapsed() < CHECK_INTERVAL))
-        {
+        // A real run may not have read the file, so its change matters only if it can explain a failure.
+        let is_due = program_sim::executed(run) && state.last_check.is_none_or(|last| last.elapsed() >= CHECK_INTERVAL);
+        if state.changed.is_none() && (is_due || !is_valid) {
             let changed =
                 state.versions.iter().find(|((path, is_read), version)| Version::of(path, *is_read) != **version);
             state.changed = changed.map(|((path, _), _)| path.clone());
@@ -113,4 +130,11 @@ impl WatchedFiles {
         let modified = path.metadata().and_then(|file| file.modified());
         modified.is_ok_and(|time| (self.began..=SystemTime::now()).contains(&time))
     }
+}
+
+/// Whether the programs themselves may change a file.
+fn is_kept(scenario: &Scenario, file: &Path) -> bool {
+    let contains =
+        |kept: &PathBuf| file.starts_with(kept) || kept.canonicalize().is_ok_and(|kept| file.starts_with(kept));
+    scenario.keep.iter().any(contains)
 }

@@ -9,13 +9,11 @@
 mod archive;
 mod checkout;
 mod collect;
-mod git;
 mod home;
 mod inputs;
 mod issue;
 mod layout;
 mod mounts;
-mod named;
 mod observed;
 mod open;
 mod pack;

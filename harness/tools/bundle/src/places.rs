@@ -5,16 +5,14 @@ use std::path::{Path, PathBuf};
 
 use duress_deploy_api::view::Surroundings;
 use duress_engine::program_sim::RunFingerprint;
-use duress_engine::project::{self, Project};
+use duress_engine::project::{self, Project, Named, WorkTree};
 use duress_engine::{Engine, Failure};
 use duress_scenario::Scenario;
 use duress_secrets::files::is_system;
 
 use crate::checkout::here_of;
-use crate::git::WorkTree;
 use crate::home;
 use crate::layout::{HOME_FOLDER, Layout, PROJECT_FOLDER, SYSTEM_FOLDER};
-use crate::named::Named;
 
 /// The directory in which a scenario was run.
 pub(crate) struct Checkout {

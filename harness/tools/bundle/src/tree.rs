@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use duress_engine::project::{Named};
 use duress_engine::program_sim::RunFingerprint;
 use duress_engine::{Failure, project};
 use duress_secrets::PortableScenario;
 
 use crate::inputs::Selector;
 use crate::layout::Layout;
-use crate::named::Named;
 use crate::observed::Observed;
 use crate::places::{Checkout, Places};
 use crate::selection::Selection;

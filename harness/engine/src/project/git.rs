@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The part of a Git work tree below one directory. All paths are absolute.
-pub(crate) struct WorkTree {
+pub struct WorkTree {
     /// The root of the whole work tree.
-    pub(crate) top: PathBuf,
-    pub(crate) tracked: BTreeSet<PathBuf>,
+    pub top: PathBuf,
+    pub tracked: BTreeSet<PathBuf>,
     /// The files that are tracked or not ignored.
-    pub(crate) visible: BTreeSet<PathBuf>,
+    pub visible: BTreeSet<PathBuf>,
 }
 
 impl WorkTree {
     /// `None` if Git is not installed, if the directory is in no work tree, or if all of it is ignored.
-    pub(crate) fn below(directory: &Path) -> Option<WorkTree> {
+    pub fn below(directory: &Path) -> Option<WorkTree> {
         let list = |arguments: &[&str]| -> Option<BTreeSet<PathBuf>> {
             let output = git(directory, &[&["ls-files", "-z"], arguments].concat())?;
             let names = output.split(|byte| *byte == 0).filter(|name| !name.is_empty());
@@ -31,7 +31,7 @@ impl WorkTree {
     }
 
     /// The files at or below a path that are not ignored.
-    pub(crate) fn visible_in<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a PathBuf> {
+    pub fn visible_in<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a PathBuf> {
         self.visible.range(path.to_owned()..).take_while(move |file| file.starts_with(path))
     }
 }

@@ -9,18 +9,18 @@ use serde_yaml::Value;
 
 /// The paths of a scenario. All of them are absolute, and exist on this machine.
 #[derive(Default)]
-pub(crate) struct Named {
+pub struct Named {
     /// The directories of the scenario and of its programs, the target's first. These need not exist.
-    pub(crate) directories: Vec<PathBuf>,
-    pub(crate) paths: BTreeSet<PathBuf>,
+    pub directories: Vec<PathBuf>,
+    pub paths: BTreeSet<PathBuf>,
     /// Those of the paths that the scenario gives relative to its own directory.
-    pub(crate) relative: BTreeSet<PathBuf>,
+    pub relative: BTreeSet<PathBuf>,
     /// Whether a checker program or the build of an image reads files, which no simulation observes.
-    pub(crate) has_unobserved_readers: bool,
+    pub has_unobserved_readers: bool,
 }
 
 impl Named {
-    pub(crate) fn by(yaml: &str) -> Named {
+    pub fn by(yaml: &str) -> Named {
         let mut scenario: Value = duress_yaml::from_str(yaml).unwrap_or_default();
         let mut named = Named::default();
         for section in ["target", "workload", "checkers"] {
