@@ -67,6 +67,8 @@ pub struct ViewSpec {
     pub keep: Vec<PathBuf>,
     /// The nodes that run without an image.
     pub nodes: Vec<ViewNode>,
+    /// Whether the processes of Duress itself start as root, and become the programs' user once they have set up their host.
+    pub has_root_helpers: bool,
 }
 
 /// A node that runs in a view.

@@ -30,7 +30,7 @@ static IS_AVAILABLE: LazyLock<bool> = LazyLock::new(|| {
 /// # Errors
 /// If the view of the run that this process belongs to cannot be read, or a path cannot be kept.
 pub fn confine(command: &mut Command, keep: &[PathBuf]) -> io::Result<()> {
-    if let Some(entry) = HostEntry::of("")? {
+    if let Some(entry) = HostEntry::of("", false)? {
         if let Some(variables) = entry.variables() {
             let own: Vec<_> =
                 command.get_envs().filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned()))).collect();

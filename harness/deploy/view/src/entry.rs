@@ -16,8 +16,11 @@ use nix::unistd::{chdir, chroot};
 
 use crate::mounts::{NONE, set_propagation};
 use crate::view::{
-    ROOT, ROOT_HOSTS, SIMULATED_STATE, STATE, TMP_HOSTS, USER, USER_HOSTS, VARIABLES, share_state, staged,
+    ROOT, ROOT_HELPERS, ROOT_HOSTS, SIMULATED_STATE, STATE, TMP_HOSTS, USER, USER_HOSTS, USER_IN_VIEW, VARIABLES,
+    share_state, staged,
 };
+
+const SIMULATED_USER: &str = "/duress/view/user";
 
 /// The way of one host's processes into the view.
 #[derive(Clone, Debug)]
@@ -44,10 +47,27 @@ pub fn has_ordinary_user(node: &str) -> bool {
     find_state().is_some_and(|state| state.join(USER_HOSTS).join(node).exists() && state.join(USER).exists())
 }
 
+/// Makes a helper that has started as root the programs' user. It must have one thread. Async-signal-safe.
+pub fn drop_root() -> io::Result<()> {
+    for file in [SIMULATED_USER, USER_IN_VIEW] {
+        if let Ok(user) = open(file, OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty()) {
+            return Ok(setns(user, CloneFlags::CLONE_NEWUSER)?);
+        }
+    }
+    Ok(())
+}
+
+/// Makes the process of `command` [drop root](drop_root).
+#[expect(unsafe_code, reason = "the namespace is entered between fork and exec")]
+pub fn drop_root_in(command: &mut Command) {
+    // SAFETY: `drop_root` makes only system calls.
+    unsafe { command.pre_exec(drop_root) };
+}
+
 impl HostEntry {
     /// The entry of `host` into the view that this process has mounted or entered, if there is one. A program that belongs
-    /// to no host has the name `""`.
-    pub fn of(host: &str) -> io::Result<Option<HostEntry>> {
+    /// to no host has the name `""`. A helper is a process of Duress itself.
+    pub fn of(host: &str, is_helper: bool) -> io::Result<Option<HostEntry>> {
         let Some(state) = find_state() else { return Ok(None) };
         let enters_root = state == Path::new(STATE) && staged("/proc").exists();
         let mut entry = HostEntry { enters_root, tmp: None, user: None, variables: None };
@@ -55,7 +75,8 @@ impl HostEntry {
             let point = if enters_root { staged("/tmp") } else { "/tmp".into() };
             entry.tmp = Some((c_string(&state.join(TMP_HOSTS).join(host))?, c_string(&point)?));
         }
-        if !state.join(ROOT_HOSTS).join(host).is_file() && state.join(USER).exists() {
+        let stays_root = state.join(ROOT_HOSTS).join(host).is_file() || is_helper && state.join(ROOT_HELPERS).exists();
+        if !stays_root && state.join(USER).exists() {
             entry.user = Some(c_string(&state.join(USER))?);
         }
         if let Ok(json) = fs::read(state.join(VARIABLES)) {

@@ -31,6 +31,10 @@ pub(crate) const VARIABLES: &str = "variables.json";
 /// Directories with an empty file for each node of the view: those whose programs stay root, and the others.
 pub(crate) const ROOT_HOSTS: &str = "root-hosts";
 pub(crate) const USER_HOSTS: &str = "user-hosts";
+/// An empty file that stands for [`ViewSpec::has_root_helpers`].
+pub(crate) const ROOT_HELPERS: &str = "root-helpers";
+/// A second path of [`USER`], for those helpers. On `local`, they have entered the view and see nothing else of the state.
+pub(crate) const USER_IN_VIEW: &str = "/proc/fs/user";
 /// A directory with the `/tmp` of each host that has its own.
 pub(crate) const TMP_HOSTS: &str = "tmp";
 
@@ -218,10 +222,15 @@ fn describe_programs(spec: &ViewSpec) -> io::Result<()> {
     if let Some(variables) = &spec.surroundings.variables {
         fs::write(state.join(VARIABLES), serde_json::to_vec(variables)?)?;
     }
-    match spec.surroundings.user {
-        Some(ids @ (1.., _)) => user::create_namespace(ids, &state.join(USER)),
-        _ => Ok(()),
+    let Some(ids @ (1.., _)) = spec.surroundings.user else { return Ok(()) };
+    user::create_namespace(ids, &state.join(USER))?;
+    if spec.has_root_helpers {
+        File::create(state.join(ROOT_HELPERS))?;
+        mount_tmpfs(&staged(STAGING), "mode=755")?;
+        File::create(staged(USER_IN_VIEW))?;
+        bind(&state.join(USER), &staged(USER_IN_VIEW))?;
     }
+    Ok(())
 }
 
 /// Makes the directory of a simulation's hosts available at [`SIMULATED_STATE`]. Its programs inherit their variables.

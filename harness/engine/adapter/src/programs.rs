@@ -172,6 +172,12 @@ pub trait ProgramAdapter: Send + Sync {
         self.node(options, placement)
     }
 
+    /// Whether the adapter's processes on client hosts start as root, to change the routes and names there. They must give
+    /// that up before they start a program of the user.
+    fn configures_client_hosts(&self) -> bool {
+        false
+    }
+
     /// Whether a node's processes must be root, whoever runs Duress.
     fn needs_root(&self, _options: &Opts, _node: &Host) -> bool {
         false

@@ -35,7 +35,13 @@ impl StoredView {
         }
         let user = surroundings.user.or_else(|| Some(duress_view::caller()));
         let surroundings = Surroundings { user, ..surroundings.clone() };
-        let spec = ViewSpec { surroundings, projects: projects(scenario), keep, nodes };
+        let spec = ViewSpec {
+            surroundings,
+            projects: projects(scenario),
+            keep,
+            nodes,
+            has_root_helpers: programs.configures_client_hosts(),
+        };
         files::write_json(&directory.path().join(ViewSpec::FILE), &spec)?;
         Ok(Some(StoredView(directory.path().into())))
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use duress_deploy_api::view::Surroundings;
 use duress_engine::program_sim::RunFingerprint;
-use duress_engine::project::{self, Project, Named, WorkTree};
+use duress_engine::project::{self, Named, Project, WorkTree};
 use duress_engine::{Engine, Failure};
 use duress_scenario::Scenario;
 use duress_secrets::files::is_system;

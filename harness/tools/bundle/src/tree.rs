@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use duress_engine::project::{Named};
 use duress_engine::program_sim::RunFingerprint;
+use duress_engine::project::Named;
 use duress_engine::{Failure, project};
 use duress_secrets::PortableScenario;
 

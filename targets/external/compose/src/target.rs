@@ -294,11 +294,16 @@ impl ProgramAdapter for Compose {
         Exec.attend(watch.monitor, control)
     }
 
+    fn configures_client_hosts(&self) -> bool {
+        true
+    }
+
     fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
         let host: ClientHost = from_json(config)?;
         host.routes.apply().map_err(|e| format!("cannot add routes to the static addresses: {e}"))?;
         let addresses = File::open("/etc/hosts").map_err(|e| format!("cannot open /etc/hosts: {e}"))?;
         container::add_host_names(&host.names).map_err(|e| format!("cannot add the services to /etc/hosts: {e}"))?;
+        duress_view::drop_root().map_err(|e| format!("cannot become the user of the clients: {e}"))?;
         published::start(host.published, addresses).map_err(|e| format!("cannot publish a port: {e}"))?;
         Exec.run_clients(host.clients, control)
     }

@@ -299,6 +299,16 @@ fn a_checkout_of_another_user_is_writable_through_its_group_as_root() {
     }
 }
 
+#[requires("userns", "root", "/usr/bin/python3")]
+#[test]
+fn a_server_that_switches_its_user_reaches_its_data_as_root() {
+    let machine = Machine::new();
+    fs::set_permissions(machine.0.path(""), fs::Permissions::from_mode(0o755)).unwrap();
+    machine.scenario("nodes", "echo reached >file; setpriv --reuid=65534 cat {data}/file", "");
+    let (code, output) = machine.duress("run nodes.yaml");
+    assert_eq!((code, machine.log("nodes/latest/nodes/n1/log").as_str()), (Some(0), "reached\n"), "{output}");
+}
+
 #[requires("userns", "git")]
 #[test]
 fn a_hunt_stops_when_a_file_that_it_reads_changes() {

@@ -121,7 +121,7 @@ impl HostLauncher {
         let control = spec.control.then(UnixStream::pair).transpose();
         let (ours, theirs) = control.map_err(|e| DeployError::kernel("create a control channel", e))?.unzip();
         // The programs of an image see nothing of the machine.
-        let entry = if self.container.is_some() { Ok(None) } else { HostEntry::of(host) };
+        let entry = if self.container.is_some() { Ok(None) } else { HostEntry::of(host, spec.program.is_none()) };
         let entry = entry.map_err(|e| DeployError::kernel(format!("find the files of {host}"), e))?;
 
         let program = program_of(spec);

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::process::Command;
 use std::{fs, io};
 
 use duress_core::plugin::admin::{StepResult, StepStatus};
@@ -56,10 +57,10 @@ impl ServiceStep {
             Task::InService(runner) => {
                 runner.run(control, &|command| run_as_service(command, &enter()?, &Hook::default()))
             }
-            Task::OnClient(runner, names) => runner.run(control, &|_| add_host_names(&names)),
+            Task::OnClient(runner, names) => runner.run(control, &|command| prepare_client(command, &names)),
             Task::InDirectory(runner, names, directory) => runner.run(control, &|command| {
                 command.current_dir(&directory).env("PWD", &directory);
-                add_host_names(&names)
+                prepare_client(command, &names)
             }),
             Task::Health(address) => {
                 control.write_all(&json_frame(&health::examine(&self.node, self.incarnation, address)?)?)
@@ -80,4 +81,10 @@ impl ServiceStep {
             }
         }
     }
+}
+
+/// Prepares a command on a client host, which resolves the services by these `names`.
+fn prepare_client(command: &mut Command, names: &str) -> io::Result<()> {
+    duress_view::drop_root_in(command);
+    add_host_names(names)
 }
