@@ -7,11 +7,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use duress_engine::program_sim::RunFingerprint;
+use duress_engine::project::Named;
 use duress_engine::project::is_dependency_directory;
 use duress_secrets::files::is_generated;
 
 use crate::home;
-use crate::named::Named;
 use crate::observed::Observed;
 use crate::places::{Places, is_users_own};
 
