@@ -1,7 +1,6 @@
 //! The simulator's sandbox: replays by other users, process faults, and interrupts.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
