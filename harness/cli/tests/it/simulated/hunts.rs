@@ -87,8 +87,9 @@ fn a_hunt_shows_where_state_from_outside_makes_two_runs_differ() {
     let outside = Workspace::new();
     let prelude = "import os; at = os.environ['STATE']; os.mkdir(f'{at}/{len(list(os.walk(at)))}')";
     let workspace = broadcast(prelude, "none");
+    let state = outside.path("").display().to_string();
     let line =
-        format!("hunt lossy.yaml --backend sim --runs 1 --set target.environment.STATE={}", outside.path("").display());
+        format!("hunt lossy.yaml --backend sim --runs 1 --set target.environment.STATE={state} --set keep=[{state}]");
     let divergence = &workspace.json(&format!("{line} --jobs 1 --duration 1s"), 0)["nondeterminism"];
     assert!(divergence["event"].is_u64() && divergence["first"] != divergence["second"], "{divergence:#}");
 }
