@@ -90,6 +90,12 @@ pub trait Deployment: Send + Sync + fmt::Debug {
         Err(Error::failed("this backend has no DNS server"))
     }
 
+    /// The directory in which this process sees the `/tmp` of a host, if that host does not share it with the clients.
+    #[doc(hidden)]
+    fn own_tmp(&self, _host: &str) -> Option<std::path::PathBuf> {
+        None
+    }
+
     /// The interface for suspending entire hosts, kernels included, if supported.
     fn machines(&self) -> Option<&dyn SuspendableHosts> {
         None

@@ -211,4 +211,8 @@ impl Deployment for LocalDeployment {
     fn cpu_time(&self) -> Duration {
         cpu_time_self()
     }
+
+    fn own_tmp(&self, host: &str) -> Option<std::path::PathBuf> {
+        duress_view::own_tmp(host)
+    }
 }

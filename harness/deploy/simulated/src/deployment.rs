@@ -166,6 +166,10 @@ impl Deployment for SimulatedDeployment {
     fn cpu_time(&self) -> Duration {
         duress_local::cpu_time_self()
     }
+
+    fn own_tmp(&self, host: &str) -> Option<std::path::PathBuf> {
+        duress_view::own_tmp(host)
+    }
 }
 
 impl DirectAccess for SimulatedDeployment {

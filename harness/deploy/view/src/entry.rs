@@ -47,6 +47,11 @@ pub fn has_ordinary_user(node: &str) -> bool {
     find_state().is_some_and(|state| state.join(USER_HOSTS).join(node).exists() && state.join(USER).exists())
 }
 
+/// The directory in which this process sees the `/tmp` of a host that has its own.
+pub fn own_tmp(host: &str) -> Option<PathBuf> {
+    Some(find_state()?.join(TMP_HOSTS).join(host)).filter(|tmp| tmp.is_dir())
+}
+
 /// Makes a helper that has started as root the programs' user. It must have one thread. Async-signal-safe.
 pub fn drop_root() -> io::Result<()> {
     for file in [SIMULATED_USER, USER_IN_VIEW] {

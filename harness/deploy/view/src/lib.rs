@@ -20,7 +20,7 @@ mod user;
 mod view;
 
 pub use confine::confine;
-pub use entry::{HostEntry, drop_root, drop_root_in, enter_root, has_ordinary_user};
+pub use entry::{HostEntry, drop_root, drop_root_in, enter_root, has_ordinary_user, own_tmp};
 pub use layer::can_hold_layer;
 pub use mounts::{MountTable, bind, bind_read_only, mount_tmpfs};
 pub use user::caller;

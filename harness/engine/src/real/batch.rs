@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
 use duress_deploy_api::view::Surroundings;
-use duress_hunt::{Anomaly, Property};
+use duress_hunt::{Anomaly, HuntProgress, Property};
 use duress_scenario::{Faults, Scenario};
 
 use super::admission::{Admission, default_jobs, shares_hosts};
@@ -102,6 +102,8 @@ pub struct Batch<'a> {
     active: Arc<ActiveRuns>,
     prepared: Arc<PreparedDisks>,
     watched: Arc<WatchedFiles>,
+    /// The hunt that the runs belong to. A changed file interrupts it too.
+    hunt: Option<Arc<HuntProgress>>,
 }
 
 impl<'a> Batch<'a> {
@@ -122,12 +124,18 @@ impl<'a> Batch<'a> {
             active,
             prepared: Arc::new(PreparedDisks::new(out)),
             watched: Arc::new(WatchedFiles::new()),
+            hunt: None,
         }
     }
 
     /// The batch whose runs take these inputs from a recorded run.
     pub fn within(self, surroundings: Surroundings) -> Batch<'a> {
         Batch { surroundings, prepared: Arc::new(PreparedDisks::new(&self.out)), ..self }
+    }
+
+    /// The batch whose runs belong to a hunt.
+    pub(crate) fn of_hunt(self, hunt: Arc<HuntProgress>) -> Batch<'a> {
+        Batch { hunt: Some(hunt), ..self }
     }
 
     /// The batch that checks runs with other faults than these as [varied](Scope::Varied) ones.
@@ -265,6 +273,7 @@ impl<'a> Batch<'a> {
         let message = format!("{} has changed since the first run, so the runs are not comparable", file.display());
         if !self.is_stopped() {
             self.engine.warn(&format!("error: {message}; start again once it stays as it is"));
+            self.hunt.iter().for_each(|hunt| hunt.stop.store(true, Ordering::Relaxed));
             self.active.interrupt();
         }
         BatchRun { outcome: Err(Failure::Interrupted(message)), ..run }

@@ -1,7 +1,9 @@
 //! Decides which directories of the recipient's machine the programs of a bundle see, and at which paths.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use duress_engine::project::is_dependency_directory;
 use duress_engine::{Engine, Failure};
@@ -24,11 +26,13 @@ pub(crate) fn show_folders(layout: &Layout, root: &Path, directories: &mut Direc
     }
 }
 
-/// Takes the project's dependencies from the first of the `candidates` that has them.
+/// Takes the project's dependencies from the first of the `candidates` that has them. `has_containers` says whether
+/// containers may mount the project.
 pub(crate) fn show_dependencies(
     engine: &Engine,
     layout: &Layout,
     root: &Path,
+    has_containers: bool,
     candidates: impl Iterator<Item = PathBuf>,
     directories: &mut Directories,
 ) -> Result<(), Failure> {
@@ -48,28 +52,56 @@ pub(crate) fn show_dependencies(
             engine.warn(&format!("warning: {problem}"));
             continue;
         };
+        // The scripts of a virtual environment name its real path.
+        directories.insert(own.clone(), vec![own.clone()]);
+        if has_containers {
+            // A container gets the unpacked directory itself, and none of the view's mounts.
+            let copy = root.join(PROJECT_FOLDER).join(relative);
+            let copied = create_parents(root, &copy).and_then(|()| link_tree(&own, &copy));
+            copied.map_err(|error| Failure::infrastructure(&format!("cannot copy {}", own.display()), error))?;
+            continue;
+        }
         // The link serves the checks before the run. Programs see a mount instead, which needs a directory above the link.
         let (link, points) = (root.join(PROJECT_FOLDER).join(relative), root.join(MOUNT_POINTS));
-        let linked = std::fs::create_dir_all(points.join(relative)).and_then(|()| link_inside(root, &link, &own));
+        let linked = fs::create_dir_all(points.join(relative))
+            .and_then(|()| create_parents(root, &link))
+            .and_then(|()| symlink(&own, &link));
         linked.map_err(|error| Failure::infrastructure(&format!("cannot link {}", link.display()), error))?;
         let layers = directories.entry(seen.clone()).or_default();
         if !layers.contains(&points) {
             layers.insert(0, points);
         }
-        directories.insert(seen.join(relative), vec![own.clone()]);
-        // The scripts of a virtual environment name its real path.
-        directories.insert(own.clone(), vec![own]);
+        directories.insert(seen.join(relative), vec![own]);
     }
     Ok(())
 }
 
-/// Creates a link below `root`, unless one of the bundle's own links leads elsewhere.
-fn link_inside(root: &Path, link: &Path, target: &Path) -> std::io::Result<()> {
-    if link.ancestors().take_while(|path| *path != root).any(Path::is_symlink) {
-        return Err(std::io::Error::other("the bundle has a link there"));
+/// Creates the parents of a path below `root`, unless one of the bundle's own links leads elsewhere.
+fn create_parents(root: &Path, path: &Path) -> io::Result<()> {
+    if path.ancestors().take_while(|path| *path != root).any(Path::is_symlink) {
+        return Err(io::Error::other("the bundle has a link there"));
     }
-    link.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-    std::os::unix::fs::symlink(target, link)
+    path.parent().map_or(Ok(()), fs::create_dir_all)
+}
+
+/// Copies a tree to a new directory. Its files are hard links where that is possible, because no program can change them.
+fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
+    let mut pending = vec![(source.to_owned(), target.to_owned())];
+    while let Some((source, target)) = pending.pop() {
+        fs::create_dir(&target)?;
+        for entry in fs::read_dir(source)? {
+            let entry = entry?;
+            let (original, copy, kind) = (entry.path(), target.join(entry.file_name()), entry.file_type()?);
+            if kind.is_dir() {
+                pending.push((original, copy));
+            } else if kind.is_symlink() {
+                symlink(original.read_link()?, copy)?;
+            } else if kind.is_file() && fs::hard_link(&original, &copy).is_err() {
+                fs::copy(&original, &copy)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Hides the recipient's home directory, apart from the runtimes in it. Those also appear in the `recorded` one.

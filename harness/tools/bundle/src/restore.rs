@@ -13,6 +13,7 @@ use duress_engine::real::images;
 use duress_engine::replay::{Provenance, ReplayPlanner, surroundings};
 use duress_engine::{Engine, Failure, SIM, scenario};
 use duress_scenario::Scenario;
+use duress_secrets::portable::layered_directories;
 use serde_yaml::Value;
 
 use crate::checkout::{BundledProject, ImageFinder, RecipientCheckout, here_of};
@@ -95,7 +96,8 @@ pub(crate) fn restore(
         directories.insert(seen.clone(), vec![checkout.folder.clone()]);
     }
     let candidates = checkout.map(|checkout| checkout.folder).into_iter().chain(recipient.starts.iter().cloned());
-    show_dependencies(engine, &layout, &root, candidates, &mut directories)?;
+    let has_containers = !layered_directories(&scenario).is_empty();
+    show_dependencies(engine, &layout, &root, has_containers, candidates, &mut directories)?;
     show_home(&layout, recorded.and_then(RunFingerprint::home), &mut directories);
     let system = layout.folders.contains_key(SYSTEM_FOLDER).then(|| root.join(SYSTEM_FOLDER));
     provenance.surroundings = match recorded {

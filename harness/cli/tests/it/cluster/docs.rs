@@ -28,6 +28,7 @@ const SUBSTITUTIONS: &[(&str, &str)] = &[
 
 /// Creates the input files that a page shows or assumes.
 fn create_inputs(page: &str, workspace: &Workspace) {
+    fs::remove_file(workspace.path("s.yaml")).unwrap();
     assert_eq!(workspace.run("init examples").0, 0);
     if page == "docs/conformance.md" {
         let script = root().join("harness/cli/tests/conformance/paxos-leader-alone.script");

@@ -134,13 +134,13 @@ fn doctor_accepts_and_prints_the_standard_spellings() {
     let folder = tempfile::tempdir().unwrap();
     let more = "  guarantees: durable writes
   sidecars: {agent: {command: [echo, started]}}
-  setup: [{run: [sh, -c, 'echo x >>{here}/setups'], every_start: true}]
+  setup: [{run: [sh, -c, 'echo x >>{here}/kept/setups'], every_start: true}]
   role: {command: [echo, '{name}'], leader_roles: [n1]}
 ";
     let path = scenario(folder.path(), "exec sleep 1000", more);
     let faults = "faults=[{at: 500ms, duration: 500ms, kill: leader}]";
     let mut command = duress(&["doctor", path.to_str().unwrap(), "--set", "target.nodes=1", "--set", faults]);
-    command.current_dir(folder.path());
+    command.current_dir(folder.path()).args(["--set", "keep=[kept]"]);
     let output = finish(command);
     let text = printed(&output);
     assert_eq!(output.status.code(), Some(0), "{text}");
@@ -148,5 +148,5 @@ fn doctor_accepts_and_prints_the_standard_spellings() {
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     assert!(read("duress-runs/shell-doctor/latest/nodes/n1/agent.log").contains("started"));
     assert!(read("duress-runs/shell-doctor/latest/scenario.yaml").contains("durable writes"));
-    assert!(read("setups").lines().count() >= 3, "setup runs in both trials and after the restart");
+    assert!(read("kept/setups").lines().count() >= 3, "setup runs in both trials and after the restart");
 }

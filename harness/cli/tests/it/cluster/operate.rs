@@ -235,9 +235,9 @@ fn other_users_cannot_reach_a_cluster_as_root() {
     };
     let folder = socket.parent().unwrap();
     assert!(reach(0, folder) && !reach(65_534, folder) && !reach(65_534, &socket));
-    // The run directory is private too.
+    // The directory of runs is private too.
     let (runs, run) = (operator.path("duress-runs"), "duress-runs/paxos-register/latest/");
-    assert!(reach(65_534, &runs) && !reach(65_534, &operator.path(run)));
+    assert!(reach(65_534, &operator.path("")) && !reach(65_534, &runs) && !reach(65_534, &operator.path(run)));
     operator.text("down", 0);
 }
 

@@ -180,7 +180,7 @@ fn no_command_lets_a_program_change_the_users_files() {
 
     let mut lines = vec![
         "suite suite.yaml".to_owned(),
-        "up nodes.yaml".to_owned(),
+        "up -d nodes.yaml".to_owned(),
         format!("exec n1 -- {wreck}"),
         "down".to_owned(),
         "run checked.yaml --backend sim".to_owned(),
@@ -341,6 +341,7 @@ fn a_simulated_host_has_bounded_memory_and_temporary_files() {
         ("dd if=/dev/zero of=/tmp/large bs=16M count=320", "MiB of temporary files"),
     ] {
         let (code, output) = machine.duress(&format!("run --backend sim -- {test}"));
-        assert!(code == Some(2) && output.contains(reason), "{output}");
+        let unwrapped = output.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(code == Some(2) && unwrapped.contains(reason), "{output}");
     }
 }

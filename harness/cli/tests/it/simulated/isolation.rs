@@ -31,7 +31,7 @@ fn a_run_is_invalid_only_if_an_isolated_one_is() {
 #[test]
 fn the_violation_of_a_program_that_never_repeats_stands() {
     let (workspace, outside) = (store(), Workspace::new());
-    let runs = format!("store.yaml --set target.environment.RUNS={}", outside.path("").display());
+    let runs = format!("store.yaml --set target.environment.RUNS={0} --set keep=[{0}]", outside.path("").display());
     for command in ["run", "hunt --jobs 1 --shrink 0s --confirm 0 --runs 1"] {
         outside.write("runs", "");
         assert!(!simulate(&workspace, &format!("{command} {runs}"), "varies", 1).1, "{command}");
@@ -44,7 +44,7 @@ fn the_violation_of_a_program_that_never_repeats_stands() {
 fn the_outage_of_a_program_that_never_repeats_stands() {
     let (workspace, outside) = (store(), Workspace::new());
     outside.write("runs", "");
-    let line = format!("run store.yaml --set target.environment.RUNS={}", outside.path("").display());
+    let line = format!("run store.yaml --set target.environment.RUNS={0} --set keep=[{0}]", outside.path("").display());
     let (run, was_replaced) = simulate(&workspace, &line, "freezes-once", 2);
     assert!(run["outcome"] == "unavailable" && !was_replaced, "{run:#}");
     assert!(outside.read("runs").len() >= 3);

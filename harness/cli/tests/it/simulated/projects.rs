@@ -200,14 +200,14 @@ fn a_hunt_interrupts_a_migration() {
 
 #[requires("userns", "redis-server")]
 #[test]
-fn a_kill_in_the_first_start_leaves_no_mount_half_copied() {
+fn a_mount_is_whole_after_a_kill_in_the_first_start() {
     let keys = json!({"volumes": ["./code:/code"], "healthcheck": {"test": "grep 2 /code/second"}});
     let workspace = project(&[("web", "grep 1 /code/first; grep 2 /code/second; exec sleep 999", keys)]);
     workspace.shell("mkdir code; echo 1 >code/first; echo 2 >code/second");
     let kill = |trigger| format!("--set 'faults=[{{when: {{{trigger}}}, duration: 100ms, kill: trigger-node}}]'");
-    // The copy is none of the service's writes, so this trigger never fires.
+    // Mounting is none of the service's writes, so this trigger never fires.
     run(&workspace, &kill("writes: second"), 2);
-    run(&workspace, &kill("renames: \"bind*\""), 0);
+    run(&workspace, &kill("logs: \"1\""), 0);
 }
 
 #[test]

@@ -29,6 +29,8 @@ pub(crate) fn root() -> PathBuf {
 pub(crate) fn binary() -> Command {
     let mut command = Command::new(binary_path());
     command.current_dir(root()).envs(NO_DOCKER).stdin(Stdio::null());
+    // Cargo sets this for tests. Every simulated program would search its directories, which differ between machines.
+    command.env_remove("LD_LIBRARY_PATH");
     command
 }
 

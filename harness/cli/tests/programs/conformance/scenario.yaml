@@ -2,6 +2,7 @@
 target:
   kind: exec
   nodes: 1
+  root: true  # The checks of IPv6 change a setting of the network namespace.
   environment: {ADDRESS: "{address}", STATIC: "{here}/static", PYTHON: python3, CHECKS: ""}
   command:
     - sh

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use duress_containers::{UnpackedImage, run_outputs};
 use duress_deploy_api::guest::paths;
@@ -74,7 +75,10 @@ fn outputs_of_runs(spec: &ViewSpec, directory: &Path) -> io::Result<BTreeSet<Pat
 fn cover(file: &str, contents: &[u8], min_length: u64) -> io::Result<()> {
     let substitute = staged(RUN_DIRECTORY).join("substitute");
     fs::write(&substitute, contents)?;
-    File::options().write(true).open(&substitute)?.set_len(min_length.max(contents.len() as u64))?;
+    let opened = File::options().write(true).open(&substitute)?;
+    opened.set_len(min_length.max(contents.len() as u64))?;
+    // Programs see the time, so it must be the same in every run.
+    opened.set_modified(UNIX_EPOCH)?;
     duress_view::cover_file(&substitute, file.as_ref())?;
     fs::remove_file(substitute)
 }

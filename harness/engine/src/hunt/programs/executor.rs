@@ -328,7 +328,9 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let invents_faults = self.swarm.has_implied_faults
             || self.swarm.races != Races::Never
             || (self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults);
-        let batch = batch.varying(invents_faults.then(|| self.swarm.written.faults.clone()));
+        let batch = batch
+            .of_hunt(self.request.progress.clone())
+            .varying(invents_faults.then(|| self.swarm.written.faults.clone()));
         let (time_limit, writer) = (self.request.time_limit(), self.swarm.writer.as_ref());
         let mut runner = ClusterRunner::new(self.engine, batch).searching(directory, time_limit, writer);
         runner.races = (self.swarm.races != Races::Never).then(Mutex::default);

@@ -10,13 +10,18 @@ use super::Cluster;
 
 /// How many levels of directories are searched, and how many entries of each.
 const MAX_DEPTH: usize = 3;
-const MAX_ENTRIES: usize = 100;
+const MAX_ENTRIES: usize = 10_000;
 
-fn find_socket(directory: &Path, depth: usize) -> Option<PathBuf> {
-    fs::read_dir(directory).ok()?.take(MAX_ENTRIES).flatten().find_map(|entry| match entry.file_type().ok()? {
-        kind if kind.is_socket() => Some(entry.path()),
-        kind if kind.is_dir() && depth > 1 => find_socket(&entry.path(), depth - 1),
-        _ => None,
+/// Finds a socket in a node's `directory`, and returns the path by which the node knows it. `seen` is that of the directory.
+fn find_socket(directory: &Path, seen: &Path, depth: usize) -> Option<PathBuf> {
+    fs::read_dir(directory).ok()?.take(MAX_ENTRIES).flatten().find_map(|entry| {
+        let seen = seen.join(entry.file_name());
+        match entry.file_type().ok()? {
+            kind if kind.is_socket() => Some(seen),
+            // The node also sees the machine's directories, whose sockets are not its own.
+            kind if kind.is_dir() && depth > 1 && !seen.exists() => find_socket(&entry.path(), &seen, depth - 1),
+            _ => None,
+        }
     })
 }
 
@@ -24,14 +29,13 @@ impl Cluster {
     /// A line for an error message about the clients, starting with a line break. Empty if no socket is hidden.
     pub(crate) fn hidden_socket_note(&self) -> String {
         let note = |name: &Host| {
-            let tmp = self.data_path(name).with_file_name("tmp");
-            let socket = Path::new("/tmp").join(find_socket(&tmp, MAX_DEPTH)?.strip_prefix(&tmp).ok()?);
+            let socket = find_socket(&self.site.own_tmp(name)?, Path::new("/tmp"), MAX_DEPTH)?;
             Some(format!(
                 "\nClients cannot see the socket {} of {name}, because each node has a private /tmp. If the client \
                  uses that socket, connect to `{{address}}` instead.",
                 socket.display()
             ))
         };
-        self.node_names.iter().filter(|_| self.node_names.len() > 1).find_map(note).unwrap_or_default()
+        self.node_names.iter().find_map(note).unwrap_or_default()
     }
 }

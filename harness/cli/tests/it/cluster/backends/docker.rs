@@ -84,7 +84,7 @@ fn passes_the_backend_checks_as_root() {
     assert!(output.contains("building the image quay.io/coreos/etcd"), "{output}");
 
     // A lost host ends the run, and is not blamed on the target.
-    let endless = "run --nodes 1 --duration 600s --rate 50 --faults none --set limits.max_latency=1ms";
+    let endless = "run --target paxos --nodes 1 --duration 600s --rate 50 --faults none --set limits.max_latency=1ms";
     let command = remote.command(&format!("{endless} --set name=lost"));
     let run = std::thread::spawn(move || transcript(command));
     let history = || workspace.read("duress-runs/lost/latest/history.jsonl");
@@ -97,8 +97,12 @@ fn passes_the_backend_checks_as_root() {
     );
 
     // Killing the controller leaves no container behind.
-    let run =
-        start(remote.command("run --nodes 3 --duration 60s --rate 50").stdout(Stdio::null()).stderr(Stdio::null()));
+    let run = start(
+        remote
+            .command("run --target paxos --nodes 3 --duration 60s --rate 50")
+            .stdout(Stdio::null())
+            .stderr(Stdio::null()),
+    );
     let running = || docker(&["ps", "--quiet"]).1.lines().count();
     eventually(Duration::from_secs(60), running, |containers| *containers > 2);
     drop(run);
