@@ -1,6 +1,6 @@
 //! `duress convert`: converts a history to another format, and reports any information that is lost.
 
-use std::io::{BufWriter, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -11,6 +11,7 @@ use duress_formats::{ConversionLoss, Format, losses, write};
 use crate::check::input;
 use crate::check::input::{InputArgs, Named};
 use crate::console;
+use crate::destination;
 use crate::json;
 use crate::output_kinds::HISTORY;
 
@@ -72,7 +73,7 @@ pub(crate) fn convert(args: &ConvertArgs) -> Result<ExitCode, Failure> {
         )));
     }
     let failed = |e| Failure::infrastructure(&format!("cannot write {}", args.out.display()), e);
-    let mut file = open(&args.out)?;
+    let mut file = destination::open(&args.out)?;
     write(&read.history, to, &mut file).map_err(failed)?;
     file.flush().map_err(failed)?;
     if args.json {
@@ -92,30 +93,6 @@ fn line(loss: &ConversionLoss) -> String {
     match loss.line {
         0 => String::new(),
         line => format!(", the first at line {line}"),
-    }
-}
-
-/// Opens a file to be written, or standard output.
-pub(crate) fn open(path: &Path) -> Result<Box<dyn Write>, Failure> {
-    if path == Path::new("-") {
-        return Ok(Box::new(BufWriter::with_capacity(1 << 16, ConsoleWriter)));
-    }
-    let file =
-        output::create(path).map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
-    Ok(Box::new(BufWriter::with_capacity(1 << 20, file)))
-}
-
-/// Writes to standard output through `console`, which tolerates a closed pipe.
-struct ConsoleWriter;
-
-impl Write for ConsoleWriter {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        console::write(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
     }
 }
 

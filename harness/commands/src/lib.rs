@@ -12,6 +12,7 @@ mod args;
 mod backends;
 mod cli;
 mod default_target;
+mod destination;
 mod dispatch;
 mod frontend;
 mod log_filter;

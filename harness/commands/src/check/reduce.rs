@@ -15,7 +15,7 @@ use duress_formats::{Format, write};
 use super::input::InputArgs;
 use super::{input, model};
 use crate::output_kinds::HISTORY;
-use crate::{console, convert, json};
+use crate::{console, destination, json};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -81,7 +81,7 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     };
     let format = if small.format.is_writable() { small.format } else { Format::Json };
     let failed = |e| Failure::infrastructure(&format!("cannot write {}", args.output.display()), e);
-    let mut file = convert::open(&args.output)?;
+    let mut file = destination::open(&args.output)?;
     let lost = write(&small, format, &mut file).map_err(failed)?;
     file.flush().map_err(failed)?;
     if args.json {

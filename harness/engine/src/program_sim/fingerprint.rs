@@ -237,7 +237,13 @@ fn hash_files(files: &BTreeMap<String, PathBuf>) -> Vec<HashedFile> {
     let mut hashes: BTreeMap<&Path, u128> = BTreeMap::new();
     let mut is_dependency: BTreeMap<&Path, bool> = BTreeMap::new();
     for (path, source) in files {
-        let hash = if *source == duress { binary::hash(source) } else { hash_file(source) };
+        let hash = if *source == duress {
+            binary::hash(source)
+        } else if source.is_dir() {
+            hash_listing(source)
+        } else {
+            hash_file(source)
+        };
         // Files that the run itself created may be gone. They are not inputs.
         let Ok(hash) = hash else { continue };
         // A repro would otherwise list thousands of files.
@@ -253,6 +259,13 @@ fn hash_files(files: &BTreeMap<String, PathBuf>) -> Vec<HashedFile> {
     let entry =
         |(path, hash): (&Path, u128)| HashedFile { path: path.display().to_string(), xxh3: format!("{hash:032x}") };
     hashes.into_iter().map(entry).collect()
+}
+
+/// Hashes the names of the visible files in a directory. Its subdirectories are often the output of tools.
+fn hash_listing(directory: &Path) -> std::io::Result<u128> {
+    let files = directory.read_dir()?.flatten().filter(|entry| entry.path().is_file());
+    let names = files.map(|file| file.file_name()).filter(|name| !name.as_encoded_bytes().starts_with(b"."));
+    Ok(names.map(|name| xxh3_128(name.as_encoded_bytes())).fold(0, u128::wrapping_add))
 }
 
 /// A value that no copy of a run directory has, and that nobody can predict: a hash of the time at which it was created,

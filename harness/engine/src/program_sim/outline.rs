@@ -6,13 +6,13 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use duress_core::history::{EventKind, jsonl};
+use duress_core::history::{Event, EventKind, jsonl};
 use duress_hunt::counterexample::describe_event;
 use duress_logs::one_line;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::{RunDir, check, event_stream, node_logs};
+use crate::{RunDir, event_stream, node_logs};
 
 /// The name of the stream of events, and that of the same events with their times.
 const EVENTS: &str = "events";
@@ -68,12 +68,17 @@ impl Digests {
     }
 }
 
+/// A simulation can end before its first event, and then has no history.
+fn events(directory: &RunDir) -> Vec<Event> {
+    let history = File::open(directory.history()).ok().and_then(|file| jsonl::read(BufReader::new(file)).ok());
+    history.map(|history| history.events).unwrap_or_default()
+}
+
 /// The history and the logs of a run.
 fn streams(directory: &RunDir) -> BTreeMap<String, Vec<Line>> {
     let (mask, mut streams) = (directory.mask(), BTreeMap::new());
     let (mut events, mut times) = (Vec::new(), Vec::new());
-    let history = File::open(directory.history()).ok().and_then(|file| jsonl::read(BufReader::new(file)).ok());
-    for event in history.map(|history| history.events).unwrap_or_default() {
+    for event in events(directory) {
         if matches!(event.kind, EventKind::Header(_)) {
             continue;
         }
@@ -107,7 +112,7 @@ impl Course {
     pub fn of(directory: &RunDir) -> Course {
         let mut hasher = Xxh3::new();
         let mut logs: Vec<PathBuf> = node_logs::list(directory, []).into_iter().map(|log| log.path).collect();
-        let events = check::history(directory).map(|history| history.events).unwrap_or_default();
+        let events = events(directory);
         for event in events.iter().filter(|event| !matches!(event.kind, EventKind::Header(_))) {
             let json = serde_json::to_vec(&event.kind).unwrap_or_default();
             match event.kind {

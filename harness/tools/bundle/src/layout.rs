@@ -85,6 +85,11 @@ impl Layout {
     }
 }
 
+/// Whether `name` is a relative path that stays inside the bundle's folder of files.
+pub(crate) fn is_inside(name: &str) -> bool {
+    name.starts_with(FILES) && is_plain(name.as_ref())
+}
+
 /// Whether a relative path stays below the directory at which it starts.
 pub(crate) fn is_plain(path: &Path) -> bool {
     path.components().all(|component| matches!(component, Component::Normal(_)))

@@ -8,7 +8,7 @@ use serde_yaml::Value;
 
 use crate::checkout::longest_existing_end;
 use crate::home;
-use crate::unpack::is_inside;
+use crate::layout::is_inside;
 
 /// Stands for the directory into which the bundle is unpacked.
 pub(crate) const ROOT_TOKEN: &str = "__BUNDLE__";

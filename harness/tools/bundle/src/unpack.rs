@@ -12,7 +12,7 @@ use duress_secrets::files::as_text;
 use duress_secrets::secrets::{self, splice, token};
 use serde_yaml::Value;
 
-use crate::layout::{FILES, HOME_FOLDER, Kind, Layout, is_plain};
+use crate::layout::{FILES, HOME_FOLDER, Kind, Layout, is_inside};
 use crate::open::{Archive, MAX_FILES, MAX_TREE_BYTES};
 use crate::{home, released};
 
@@ -112,11 +112,6 @@ fn masked_values(archive: &Archive, environment: Environment<'_>) -> Result<Vec<
         )));
     }
     Ok(values)
-}
-
-/// Whether `name` is a relative path that stays inside the bundle's folder of files.
-pub(crate) fn is_inside(name: &str) -> bool {
-    name.starts_with(FILES) && is_plain(name.as_ref())
 }
 
 /// Adds the entries that have no contents in the bundle, and gives all entries their modes and times.

@@ -193,10 +193,12 @@ fn no_command_lets_a_program_change_the_users_files() {
         lines.extend([
             format!("run nodes.yaml --backend {backend}"),
             format!("run --backend {backend} -- sh -c '{wreck}; false'"),
-            "replay duress-runs/test/latest --allow-programs".to_owned(),
             format!("hunt --backend {backend} --runs 1 --jobs 1 --shrink 0s --confirm 0 -- sh -c '{wreck}; false'"),
         ]);
     }
+    // Only a simulated run has a repro.
+    lines.push(format!("run --backend sim -- sh -c '{wreck}; false'"));
+    lines.push("replay duress-runs/test/latest --allow-programs".to_owned());
     for line in lines {
         let marks = |text: &str| text.matches("wrecked").count();
         let earlier = marks(&machine.records());

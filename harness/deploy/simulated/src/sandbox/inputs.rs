@@ -107,6 +107,13 @@ impl Inputs {
         files.truncate(MAX_LISTED_FILES);
         files
     }
+
+    /// The directories of the user's own code that the programs have listed in the sources of `mounts`.
+    pub(super) fn listed_in(&self, mounts: &[PathBuf]) -> Vec<&PathBuf> {
+        let is_mounted = |directory: &&PathBuf| mounts.iter().any(|mount| directory.starts_with(mount));
+        let own = self.listings.iter().filter(is_mounted).filter(|directory| crate::project::has_own_code(directory));
+        own.take(MAX_LISTED_FILES).collect()
+    }
 }
 
 /// The file of the machine to which a link in the run directory leads.

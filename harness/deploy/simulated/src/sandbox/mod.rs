@@ -289,7 +289,9 @@ impl Sandbox {
         record.user = self.spec.surroundings.user;
         record.variables.clone_from(&self.inherited);
         let sources = self.sources();
-        let used = record.files.values().chain(inputs.into_iter().flat_map(|inputs| inputs.of_projects(&sources)));
+        let mounts: Vec<PathBuf> = self.scenario.mounts.values().map(seen).collect();
+        let observed = inputs.into_iter().flat_map(|all| [all.of_projects(&sources), all.listed_in(&mounts)]).flatten();
+        let used = record.files.values().chain(observed);
         record.files = used.filter_map(|path| Some((path.display().to_string(), on_machine(path)?))).collect();
         for PinnedImage { image, digest } in self.images.0.values() {
             record
@@ -308,7 +310,7 @@ impl Sandbox {
         output: File,
         supervise: impl FnOnce() -> io::Result<(i32, SimulationRecord)>,
     ) -> io::Result<i32> {
-        root::enter(self.cpus)?;
+        root::enter(|| kernel::cover(self.cpus))?;
         // The directory may be one that this user cannot enter again. The supervisor then stays at the root.
         let _ = std::env::set_current_dir(&self.working_directory);
         nix::unistd::setsid()?;

@@ -83,12 +83,12 @@ fn cover(file: &str, contents: &[u8], min_length: u64) -> io::Result<()> {
     fs::remove_file(substitute)
 }
 
-/// Moves the calling process, the first of its PID namespace, into the root. Each host reports this number of `cpus`.
-pub(super) fn enter(cpus: u32) -> io::Result<()> {
+/// Moves the calling process, the first of its PID namespace, into the root. `cover_kernel` hides parts of its `/proc`.
+pub(super) fn enter(cover_kernel: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     duress_view::enter_root(|| {
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
         mount(Some("proc"), &staged("/proc"), Some("proc"), flags, NONE)?;
-        super::kernel::cover(cpus)
+        cover_kernel()
     })
 }
 
