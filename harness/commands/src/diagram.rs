@@ -11,7 +11,7 @@ use duress_engine::{Failure, output, scenario};
 
 use crate::frontend::engine;
 use crate::output_kinds::DIAGRAM;
-use crate::{console, convert, json};
+use crate::{console, destination, json};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -53,7 +53,7 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
             "no messages were sent between {from} and {to}; widen the range with --from and --to"
         )));
     }
-    let mut file = convert::open(path)?;
+    let mut file = destination::open(path)?;
     let written = file.write_all(svg.as_bytes()).and_then(|()| file.flush());
     written.map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
     if args.json {

@@ -16,7 +16,7 @@ use crate::check::input::{Named, format};
 use crate::check::level;
 use crate::json;
 use crate::output_kinds::HISTORY;
-use crate::{console, convert};
+use crate::{console, convert, destination};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -160,7 +160,7 @@ pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode, Failure> {
         duress_synth::imported(&args.model, Seed(seed), &request).map_err(|error| Failure::Usage(error.to_string()))?;
     declare_model(&mut generated.history, &args.model, to);
     let failed = |e| Failure::infrastructure(&format!("cannot write {}", path.display()), e);
-    let mut file = convert::open(path)?;
+    let mut file = destination::open(path)?;
     let lost = write(&generated.history, to, &mut file).map_err(failed)?;
     file.flush().map_err(failed)?;
     if args.json {

@@ -69,7 +69,7 @@ impl Digests {
 }
 
 /// A simulation can end before its first event, and then has no history.
-fn events(directory: &RunDir) -> Vec<Event> {
+fn stored_events(directory: &RunDir) -> Vec<Event> {
     let history = File::open(directory.history()).ok().and_then(|file| jsonl::read(BufReader::new(file)).ok());
     history.map(|history| history.events).unwrap_or_default()
 }
@@ -78,7 +78,7 @@ fn events(directory: &RunDir) -> Vec<Event> {
 fn streams(directory: &RunDir) -> BTreeMap<String, Vec<Line>> {
     let (mask, mut streams) = (directory.mask(), BTreeMap::new());
     let (mut events, mut times) = (Vec::new(), Vec::new());
-    for event in events(directory) {
+    for event in stored_events(directory) {
         if matches!(event.kind, EventKind::Header(_)) {
             continue;
         }
@@ -112,7 +112,7 @@ impl Course {
     pub fn of(directory: &RunDir) -> Course {
         let mut hasher = Xxh3::new();
         let mut logs: Vec<PathBuf> = node_logs::list(directory, []).into_iter().map(|log| log.path).collect();
-        let events = events(directory);
+        let events = stored_events(directory);
         for event in events.iter().filter(|event| !matches!(event.kind, EventKind::Header(_))) {
             let json = serde_json::to_vec(&event.kind).unwrap_or_default();
             match event.kind {
