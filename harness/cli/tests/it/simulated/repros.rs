@@ -136,25 +136,19 @@ fn a_trigger_can_wait_for_a_call_from_one_function() {
 #[test]
 fn a_log_line_changes_no_decision() {
     let here = checkout("none");
-    let operations = |seed: u64| -> Vec<Value> {
-        let workload = "workload={kind: unique-ids, rate: 5000, concurrency: 8, ops: 300}";
-        here.run(&format!("{RUN} --seed {seed} --set '{workload}'"));
+    let operations = |edit: (&str, &str)| -> Vec<Value> {
+        let unlocked = [("pthread_mutex_lock(&counter_mutex);", ""), ("pthread_mutex_unlock(&counter_mutex);", "")];
+        build(&here, "-O2", &[unlocked[0], unlocked[1], edit]);
+        here.run(&format!("{RUN} --set 'workload={{kind: unique-ids, rate: 5000, concurrency: 8, ops: 300}}'"));
         let mut events = stored_history(&here.latest("store"));
         events.retain(|event| event["f"] == "generate");
-        events.iter_mut().for_each(|event| event["time"] = Value::Null);
-        assert!(events.len() >= 600);
         events
     };
-    let histories = |edits: &[(&str, &str)]| -> Vec<Vec<Value>> {
-        let unlocked = [("pthread_mutex_lock(&counter_mutex);", ""), ("pthread_mutex_unlock(&counter_mutex);", "")];
-        build(&here, "-O2", &[&unlocked, edits].concat());
-        (1..=6).map(operations).collect()
-    };
-    let (quiet, logging) = (histories(&[]), histories(&[LOG]));
-    assert!(here.read("duress-runs/store/latest/nodes/n1/log").contains("issuing 200"));
-    // The line takes time, so it can reorder two requests. If it took a decision, no seed would keep its history.
-    let same = quiet.iter().zip(&logging).filter(|(one, other)| one == other).count();
-    assert!(same >= 2, "{same} of 6 histories are the same");
+    // An empty log would shift the rest of the run by one call, so the quiet build writes a single line.
+    let once = ("last++;", r#"last++; if (last == 1) fprintf(stderr, "issuing %ld\n", last);"#);
+    let (quiet, logging) = (operations(once), operations(LOG));
+    assert!(quiet.len() >= 600 && here.read("duress-runs/store/latest/nodes/n1/log").contains("issuing 200"));
+    assert_eq!(quiet.iter().zip(&logging).find(|(one, other)| one != other), None);
 }
 
 #[requires("x86_64", "userns", "ptrace", "cc")]
@@ -257,14 +251,14 @@ fn a_regression_test_sees_a_fix_in_the_compose_file() {
 #[requires("x86_64", "userns", "ptrace", "cc")]
 #[test]
 fn a_listed_directory_of_a_mount_is_named_if_it_has_a_new_file() {
-    for (mark, is_exact) in [(".git", true), ("plain", false)] {
+    for mark in [".git", "plain"] {
         let here = checkout("none");
         use_compose(&here, "command: [/usr/bin/sh, -c, ': /app/*; exec /usr/bin/store'], volumes: ['./app:/app']");
         here.shell(&format!("mkdir -p app/{mark}"));
         here.json(RUN, 0);
         here.write("app/notes.txt", "unrelated");
         let (_, replay) = here.run("replay duress-runs/store/latest --allow-programs --json");
-        assert_eq!(replay["same_run"], is_exact, "{replay:#}");
+        assert_eq!(replay["same_run"], true, "{replay:#}");
         let changed = format!("changed files: {}", here.path("app").canonicalize().unwrap().display());
         assert_eq!(replay["simulation"]["differences"], json!([changed]));
     }
