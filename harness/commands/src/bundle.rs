@@ -24,7 +24,7 @@ Examples:
   # Pack one repro file, then reproduce the bug from the bundle
   duress bundle linearizable.repro.yaml -o bug.zip
   duress replay bug.zip
-  # Pack a finding in programs together with its dependencies, libraries and images
+  # Pack a finding in programs with its dependencies, libraries and images
   duress bundle duress-runs/store-hunt/latest --standalone
 
 The command lists the packed files and the masked credentials. It replays the bundle of a finding in simulated

@@ -30,7 +30,7 @@ fn reference_lists_exactly_the_scenario_keys() {
     };
     let scenario = "{target: paxos, hosts: {image: any}, log_patterns: {add: [corrupt]}, steps: [{at: 1s, load: stop}], \
          known_findings: [{property: panic, reason: open}], faults: {kinds: [partition, wipe], port: 80}, \
-         secrets: {TOKEN: null}}";
+         keep: [reports], secrets: {TOKEN: null}}";
     let written = Scenario::parse_stored(scenario, "", &plugins).unwrap().to_yaml();
     let written: Value = serde_yaml::from_str(&written).unwrap();
     let keys = |value: &Value| -> Vec<String> {
