@@ -178,7 +178,7 @@ pub trait ProgramAdapter: Send + Sync {
         false
     }
 
-    /// Whether a node's processes must be root, whoever runs Duress.
+    /// Whether a node's processes run as root even if an ordinary user starts Duress.
     fn needs_root(&self, _options: &Opts, _node: &Host) -> bool {
         false
     }

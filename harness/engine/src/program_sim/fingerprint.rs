@@ -268,7 +268,7 @@ fn hash_listing(directory: &Path) -> std::io::Result<u128> {
     Ok(names.map(|name| xxh3_128(name.as_encoded_bytes())).fold(0, u128::wrapping_add))
 }
 
-/// A value that no copy of a run directory has, and that nobody can predict: a hash of the time at which it was created,
+/// Distinguishes a run directory from its copies. It is an unpredictable hash of the directory's time of creation,
 /// in nanoseconds. No archive can set that time.
 fn identity(directory: &RunDir) -> Option<String> {
     // A repetition in isolation may replace the run in whose directory it is.

@@ -30,7 +30,7 @@ impl StoredScenario {
         let Some(here) = directory(&scenario) else { return StoredScenario { yaml, values } };
         let list = Inventory::new(scenario.clone(), &[]).secrets;
         secrets::visit(&mut scenario, &mut |text, _| {
-            // A default such as `postgres` cannot be told from the other uses of its word, so it stays everywhere.
+            // A default such as `postgres` is also an ordinary word, so it is not replaced.
             let edits = list.edits(text, &[]);
             let stored = splice(text, edits).0;
             for secret in list.iter() {
