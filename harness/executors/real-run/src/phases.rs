@@ -292,6 +292,9 @@ impl Driver<'_> {
     }
 
     async fn run_workload(&mut self, main: &mut MainPhase) -> Milestone {
+        if is_simulated(self.backend) {
+            self.cluster.begin_healthy_work();
+        }
         let round = self.lifecycle.round();
         let over = self.cluster.scheduler.begin(self.plan.rounds.duration(round));
         if let Some(control) = self.control.take() {

@@ -237,6 +237,13 @@ fn a_node_that_never_becomes_quiet_is_a_finding() {
     workspace.json(&format!("{HUNT} --runs 1"), 0);
     let found = workspace.json(&format!("{HUNT} --runs 1 --shrink 0s --set target.environment.DEFECT=restless"), 1);
     assert_eq!(found["findings"][0]["signature"], "endless work");
+
+    // The loader tries each of these directories, so the start takes far more calls than the loop.
+    let directories = Vec::from_iter((0..200).map(|number| format!("/missing/{number}"))).join(":");
+    let mut hunt = workspace.command(&format!("{HUNT} --runs 1 --shrink 0s --set target.environment.DEFECT=restless"));
+    hunt.env("LD_LIBRARY_PATH", directories);
+    let (code, text) = crate::support::transcript(hunt);
+    assert_eq!(code, Some(1), "{text}");
 }
 
 #[requires("userns", "cc")]

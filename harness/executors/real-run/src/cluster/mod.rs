@@ -123,6 +123,8 @@ pub(crate) struct Cluster {
     follows_logs: AtomicBool,
     /// Whether a thread waits for traps to spring.
     awaits_traps: AtomicBool,
+    /// In a simulation, the start of the workload, and the CPU time of each node until then.
+    startup_work: OnceLock<(tokio::time::Instant, Vec<Duration>)>,
     /// In a simulation, the share of the time for which the busiest node has run before the first fault.
     healthy_work: OnceLock<f64>,
     /// The length of each node's log before the first fault.
@@ -302,6 +304,7 @@ impl Cluster {
             has_had_disk_fault: false.into(),
             follows_logs: false.into(),
             awaits_traps: false.into(),
+            startup_work: OnceLock::new(),
             healthy_work: OnceLock::new(),
         });
         (0..cluster.clients.len()).try_for_each(|client| cluster.start_client_host(client))?;

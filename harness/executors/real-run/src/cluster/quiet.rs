@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use super::Cluster;
 
-/// An idle node is busy if it works this many times as hard as the busiest node did before the first fault, which
-/// includes its start and the load.
+/// An idle node is busy if it works this many times as hard as the busiest node did under the load before the first
+/// fault.
 const BUSY_FACTOR: f64 = 2.0;
 /// The lengths of the first measurement, which every run pays for, and of the later ones.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(1)];
@@ -21,11 +21,23 @@ impl Cluster {
         self.node_names.iter().map(|name| cpu_time(name.as_str())).collect()
     }
 
+    /// Notes the work of the nodes' start, which depends on the machine, and can exceed that of a busy loop.
+    pub(crate) fn begin_healthy_work(&self) {
+        self.startup_work.get_or_init(|| (Instant::now(), self.node_cpu_times()));
+    }
+
     /// Notes how hard the nodes have worked, if this is the first fault.
     pub(crate) fn end_healthy_work(&self) {
         self.healthy_work.get_or_init(|| {
-            let busiest = self.node_cpu_times().into_iter().max().unwrap_or_default();
-            busiest.div_duration_f64(Duration::from_nanos(self.scheduler.now().max(1)))
+            let mut used = self.node_cpu_times();
+            let mut elapsed = Duration::from_nanos(self.scheduler.now().max(1));
+            // After an early fault, the start is the only measure.
+            if let Some((began, startup)) = self.startup_work.get().filter(|(began, _)| began.elapsed() >= INTERVALS[0])
+            {
+                used.iter_mut().zip(startup).for_each(|(used, startup)| *used = used.saturating_sub(*startup));
+                elapsed = began.elapsed();
+            }
+            used.into_iter().max().unwrap_or_default().div_duration_f64(elapsed)
         });
     }
 
