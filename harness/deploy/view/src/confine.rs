@@ -1,13 +1,13 @@
 //! Protects the machine from a program that runs outside any cluster, such as a checker.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
 use std::{env, io};
 
-use duress_deploy_api::view::ViewSpec;
+use duress_deploy_api::view::{Surroundings, ViewSpec};
 use nix::mount::MsFlags;
 use nix::sched::{CloneFlags, unshare};
 
@@ -25,11 +25,15 @@ static IS_AVAILABLE: LazyLock<bool> = LazyLock::new(|| {
 });
 
 /// Makes the process of `command` run in a view, so that only its writes to the paths `keep` last. It keeps its
-/// network. On a machine without user namespaces, it runs as it is.
+/// network, and sees the [`Surroundings::directories`]. On a machine without user namespaces, it runs as it is.
 ///
 /// # Errors
 /// If the view of the run that this process belongs to cannot be read, or a path cannot be kept.
-pub fn confine(command: &mut Command, keep: &[PathBuf]) -> io::Result<()> {
+pub fn confine(
+    command: &mut Command,
+    keep: &[PathBuf],
+    directories: &BTreeMap<PathBuf, Vec<PathBuf>>,
+) -> io::Result<()> {
     if let Some(entry) = HostEntry::of("", false)? {
         if let Some(variables) = entry.variables() {
             let own: Vec<_> =
@@ -42,7 +46,8 @@ pub fn confine(command: &mut Command, keep: &[PathBuf]) -> io::Result<()> {
     if *IS_AVAILABLE {
         let keep = keep.iter().map(|path| kept_path(path)).collect::<io::Result<_>>()?;
         let projects = Vec::from_iter(command.get_current_dir().and_then(|path| path.canonicalize().ok()));
-        add_own_view(command, ViewSpec { keep, projects, ..ViewSpec::default() });
+        let surroundings = Surroundings { directories: directories.clone(), ..Surroundings::default() };
+        add_own_view(command, ViewSpec { surroundings, keep, projects, ..ViewSpec::default() });
     }
     Ok(())
 }

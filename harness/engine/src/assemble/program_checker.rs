@@ -86,6 +86,7 @@ impl ProgramChecker {
     pub(super) fn from_config(config: &CheckerConfig, keep: &[PathBuf]) -> ProgramChecker {
         let mut command = UserCommand::new(config.options.words("command"), config.options.text("here"));
         command.keep = keep.into();
+        command.surroundings = config.surroundings.clone();
         ProgramChecker { name: config.name(), command, may_run: config.may_run }
     }
 

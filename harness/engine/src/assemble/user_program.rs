@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{fmt, thread};
 
 use duress_checker_api::Deadline;
+use duress_deploy_api::view::Surroundings;
 use smol_str::SmolStr;
 
 use crate::process_group::ProcessGroup;
@@ -31,24 +32,35 @@ pub(super) struct UserCommand {
     pub(super) assertions: Option<PathBuf>,
     /// The paths at which the program's writes last.
     pub(super) keep: Vec<PathBuf>,
+    /// The differences from the caller's machine.
+    pub(super) surroundings: Surroundings,
 }
 
 impl UserCommand {
     /// Replaces `{here}` with the directory, as in the commands of targets.
     pub(super) fn new(argv: &[SmolStr], directory: &str) -> UserCommand {
         let argv = argv.iter().map(|word| word.replace("{here}", directory)).collect();
-        UserCommand { argv, directory: directory.into(), assertions: None, keep: Vec::new() }
+        UserCommand {
+            argv,
+            directory: directory.into(),
+            assertions: None,
+            keep: Vec::new(),
+            surroundings: Surroundings::default(),
+        }
     }
 
     /// Starts the program with piped output.
     pub(super) fn spawn(&self, stdin: Stdio) -> io::Result<UserProcess> {
         let [program, args @ ..] = &self.argv[..] else { return Err(io::Error::other("the command is empty")) };
         let mut command = Command::new(program);
+        if let Some(variables) = &self.surroundings.variables {
+            command.env_clear().envs(variables);
+        }
         // Python buffers output to a pipe by default.
         command.args(args).current_dir(&self.directory).env("PYTHONUNBUFFERED", "1");
         command.envs(self.assertions.iter().map(|file| (duress_logs::assertions::VARIABLE, file)));
         #[cfg(feature = "run")]
-        duress_view::confine(&mut command, &self.keep)?;
+        duress_view::confine(&mut command, &self.keep, &self.surroundings.directories)?;
         let (stderr, writer) = io::pipe()?;
         let stderr = in_background(move || tail(stderr))?;
         let (group, child) = ProcessGroup::spawn(command.stdin(stdin).stdout(Stdio::piped()).stderr(writer))?;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use duress_core::plugin::{CheckerDescriptor, Opt, Opts, PluginCatalog, USER_NAME, intern, is_user_name};
+use duress_deploy_api::view::Surroundings;
 
 use crate::Workload;
 use crate::document::Value;
@@ -22,6 +23,8 @@ pub struct CheckerConfig {
     pub workload: Option<&'static str>,
     /// Whether a checker program may be executed. No file can set this, and equality ignores it.
     pub may_run: bool,
+    /// The variables and directories of a checker program, if they are not the caller's. Likewise not part of the scenario.
+    pub surroundings: Surroundings,
 }
 
 /// The maximum number of checkers in a scenario.
@@ -164,7 +167,7 @@ impl CheckerReader<'_> {
         let workloads: Vec<_> = self.workload.parts().iter().map(|part| (part.kind(), part.kind())).collect();
         let workload = fields.get("workload").map(|field| field.choice(&workloads)).transpose()?;
         fields.finish(&format!("the checker {name}"))?;
-        Ok(CheckerConfig { plugin, options, workload, may_run: false })
+        Ok(CheckerConfig { plugin, options, workload, may_run: false, surroundings: Surroundings::default() })
     }
 }
 

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use duress_engine::replay::{ReplayPlan, ReplayPlanner, ReproHeader, ReproSource, Reproduction, stored_simulation};
 use duress_engine::{Failure, project};
-use duress_hunt::{Anomaly, Property};
+use duress_hunt::{Anomaly, Property, Repro};
 
 use crate::open::{Archive, BundleContent, SIGNATURE, is_bundle, open};
-use crate::restore::{Recipient, restore};
+use crate::restore::{Recipient, confine_machine_checkers, restore};
 
 /// Like [`ReplayPlanner::path`], and also accepts a bundle, whose files are unpacked under `out`.
 pub fn plan_replay(planner: &ReplayPlanner<'_>, path: &Path, out: &Path) -> Result<ReplayPlan, Failure> {
@@ -23,13 +23,17 @@ pub(crate) fn plan_bundle(
     path: &Path,
     recipient: &Recipient<'_>,
 ) -> Result<ReplayPlan, Failure> {
+    let machines = |mut repro: Repro, source: ReproSource| {
+        confine_machine_checkers(&mut repro.case.scenario, &Archive::open(path)?, recipient);
+        planner.machines(repro, source)
+    };
     match open(path)? {
         (BundleContent::Finding(bytes, name), _) => {
             let (repro, source) = duress_engine::replay::parse(planner.engine, &bytes, &name, path)?;
-            planner.machines(repro, source)
+            machines(repro, source)
         }
         (BundleContent::Simulation(scenario, violated), _) => {
-            planner.machines(stored_simulation(planner.engine, &scenario, &violated)?, ReproSource::StoredRun)
+            machines(stored_simulation(planner.engine, &scenario, &violated)?, ReproSource::StoredRun)
         }
         (BundleContent::Run(scenario, violated, recorded, images), version) => {
             let backend = planner.select_backend("bundle", recorded.is_some())?;

@@ -3,6 +3,7 @@
 //! The scenario gets the paths of the unpacked files. The sandbox shows those files at their recorded paths, and hides the
 //! recipient's home directory and variables.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use duress_checker_api::text;
@@ -98,6 +99,12 @@ pub(crate) fn restore(
     let candidates = checkout.map(|checkout| checkout.folder).into_iter().chain(recipient.starts.iter().cloned());
     let has_containers = !layered_directories(&scenario).is_empty();
     show_dependencies(engine, &layout, &root, has_containers, candidates, &mut directories)?;
+    // No simulation has seen which runtimes and system files a checker program uses.
+    let mut for_checkers = directories.clone();
+    for_checkers.insert(root.clone(), vec![root.clone()]);
+    let mut variables = inherited_variables(archive);
+    variables.extend(recorded.map(RunFingerprint::needed_variables).unwrap_or_default());
+    let for_checkers = checker_surroundings(variables, for_checkers);
     show_home(&layout, recorded.and_then(RunFingerprint::home), &mut directories);
     let system = layout.folders.contains_key(SYSTEM_FOLDER).then(|| root.join(SYSTEM_FOLDER));
     provenance.surroundings = match recorded {
@@ -105,15 +112,41 @@ pub(crate) fn restore(
             surroundings::as_recorded(recorded, directories, system)
         }
         Some(recorded) => Surroundings { user: None, ..surroundings::as_recorded(recorded, directories, None) },
-        None => {
-            let inherited: Vec<String> = archive.list(INHERITED).collect();
-            let mut variables = caller_variables();
-            variables.retain(|name, _| is_base_variable(name) || inherited.contains(name));
-            Surroundings { variables: Some(variables), directories, ..Surroundings::default() }
-        }
+        None => Surroundings { variables: Some(inherited_variables(archive)), directories, ..Surroundings::default() },
     };
     load_archives(engine, archive, recipient.out, &mut provenance)?;
-    Ok((parse(engine, &yaml)?, provenance))
+    let mut scenario = parse(engine, &yaml)?;
+    confine_checkers(&mut scenario, &for_checkers);
+    Ok((scenario, provenance))
+}
+
+/// The recipient's values of the base variables, and of those that the scenario expands.
+fn inherited_variables(archive: &Archive) -> BTreeMap<String, String> {
+    let inherited: Vec<String> = archive.list(INHERITED).collect();
+    let mut variables = caller_variables();
+    variables.retain(|name, _| is_base_variable(name) || inherited.contains(name));
+    variables
+}
+
+/// Adds an empty home directory, which has only the recipient's runtimes.
+fn checker_surroundings(variables: BTreeMap<String, String>, mut directories: Directories) -> Surroundings {
+    show_home(&Layout::default(), None, &mut directories);
+    Surroundings { variables: Some(variables), directories, ..Surroundings::default() }
+}
+
+fn confine_checkers(scenario: &mut Scenario, surroundings: &Surroundings) {
+    for checker in scenario.checkers.iter_mut().flatten() {
+        checker.surroundings = surroundings.clone();
+    }
+}
+
+/// Confines the checker programs of a bundle of state machines. It has no files, so they see those of the recipient's
+/// working directory.
+pub(crate) fn confine_machine_checkers(scenario: &mut Scenario, archive: &Archive, recipient: &Recipient<'_>) {
+    let checkout = recipient.starts.first().filter(|directory| !home::is_within(directory));
+    let directories = checkout.map(|directory| (directory.clone(), vec![directory.clone()])).into_iter().collect();
+    scenario.keep.clear();
+    confine_checkers(scenario, &checker_surroundings(inherited_variables(archive), directories));
 }
 
 /// Parses the scenario of a bundle, whose programs may change none of the recipient's files.

@@ -1,6 +1,7 @@
 //! `duress doctor --client COMMAND`: checks that a client program follows the protocol in `docs/clients.md`. The client
 //! runs first against an address without a server, and then against the given server, if any.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc;
@@ -35,7 +36,8 @@ impl ClientProcess {
         };
         let mut command = Command::new(program);
         command.args(args).env("PYTHONUNBUFFERED", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
-        let started = duress_view::confine(&mut command, &[]).and_then(|()| ProcessGroup::spawn(&mut command));
+        let started =
+            duress_view::confine(&mut command, &[], &BTreeMap::new()).and_then(|()| ProcessGroup::spawn(&mut command));
         let (group, mut child) = started.map_err(|e| {
             Diagnosis::new(format!("{program}: {e}"), "Check that the program exists and is executable")
         })?;

@@ -193,6 +193,29 @@ fn a_run_from_elsewhere_is_bundled_in_another_checkout_and_not_started() {
 
 #[requires("x86_64", "userns", "ptrace", "git")]
 #[test]
+fn the_checker_program_of_a_bundle_gets_nothing_of_the_recipient() {
+    let checker = r#"cat >/dev/null; echo "{\"verdict\": \"invalid\", \"summary\": \"[$PRIVATE$(cat ~/notes)]\"}""#;
+    let programs = "target: {kind: host}\nworkload: {kind: tests, when: once, command: ['true'], here: .}";
+    let machines = "target: {kind: paxos}\nduration: 1s";
+    for (target, backend) in [(programs, "sim"), (programs, "local"), (machines, "sim")] {
+        let user = User::new(checker, "echo own >../notes");
+        let checkers = "checkers: [{name: own, command: [sh, '{here}/test.sh']}]";
+        user.0.write("project/test.yaml", &format!("name: test\n{target}\nfaults: none\n{checkers}"));
+        let run = user.text(&format!("run test.yaml --backend {backend} --no-report"), &[("PRIVATE", "my ")], 1);
+        assert!(run.contains("[my own]"), "{run}");
+        user.text(BUNDLE, &[], 0);
+
+        user.0.write("notes", "made-up");
+        let replay = user.text("replay ../bug.zip --allow-programs", &[("PRIVATE", "made-up")], 1);
+        let stored = user.0.shell("cat project/duress-runs/test-replay/latest/results.json || true");
+        let output = replay + &stored;
+        assert!(output.contains(" []") || output.contains("\"[]\""), "{output}");
+        assert!(!output.contains("made-up"), "{output}");
+    }
+}
+
+#[requires("x86_64", "userns", "ptrace", "git")]
+#[test]
 fn a_received_bundle_keeps_no_write() {
     let sender = User::new("echo new >>\"$1\"; exit 1", "");
     let shared = tempfile::tempdir().unwrap();

@@ -2,6 +2,7 @@
 //! outside, changes no file outside its directory, and all of its processes end with it.
 #![expect(unsafe_code, reason = "namespaces are entered between fork and exec")]
 
+use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::fs::File;
 use std::io;
@@ -44,7 +45,7 @@ pub(crate) fn command(program: impl AsRef<Path>, directory: &Path) -> Command {
 pub(crate) fn run(mut command: Command, is_ready: impl Fn(&str) -> bool) -> io::Result<Outcome> {
     let directory = command.get_current_dir().ok_or(io::ErrorKind::NotFound)?.to_owned();
     let path = directory.join("output");
-    duress_view::confine(&mut command, &[directory])?;
+    duress_view::confine(&mut command, &[directory], &BTreeMap::new())?;
     let output = File::create(&path)?;
     let maps = [geteuid().as_raw(), getegid().as_raw()].map(|id| format!("{NOBODY} {id} 1"));
     // SAFETY: `enter` only makes system calls.
