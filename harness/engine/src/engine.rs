@@ -11,6 +11,7 @@ use duress_deploy_api::Backend;
 use duress_scenario::Scenario;
 use duress_workload_api::Workload;
 
+use crate::fingerprint::FileRecorder;
 use crate::frontend::Silent;
 #[cfg(feature = "run")]
 use crate::image_resolver::ImageResolver;
@@ -23,6 +24,7 @@ pub struct Engine {
     program_simulator: Option<&'static dyn Backend>,
     definitions: Arc<Definitions>,
     frontend: Arc<dyn Frontend>,
+    used_files: Arc<FileRecorder>,
     #[cfg(feature = "run")]
     images: Arc<Mutex<ImageResolver>>,
 }
@@ -58,6 +60,7 @@ impl Engine {
             program_simulator,
             definitions: Arc::new(definitions),
             frontend: Arc::new(Silent),
+            used_files: Arc::default(),
             #[cfg(feature = "run")]
             images: Arc::default(),
         }
@@ -71,6 +74,19 @@ impl Engine {
 
     pub(crate) fn frontend(&self) -> &dyn Frontend {
         self.frontend.as_ref()
+    }
+
+    /// The recorder of the files that the runs of this engine and its clones use.
+    pub fn used_files(&self) -> &FileRecorder {
+        &self.used_files
+    }
+
+    /// An engine that records the files of `scenario` apart from those of other runs.
+    #[must_use]
+    pub fn recording(&self, scenario: &Scenario) -> Engine {
+        let engine = Engine { used_files: Arc::default(), ..self.clone() };
+        engine.used_files.start(scenario);
+        engine
     }
 
     /// The container images of this engine and its clones.

@@ -1,12 +1,16 @@
 //! The inputs on which a result depends: scenario, options, Duress and the programs.
 //!
 //! A stored result is resumed, reused or merged with another only if their [`Inputs`] are the same. They hold no path of
-//! this machine, so identical files in two checkouts have the same inputs.
+//! this machine, so identical files in two checkouts have the same inputs. The [`UsedFiles`] must be the same too, but are
+//! known only once there have been runs.
 
 pub(crate) mod binary;
-mod programs;
+mod checkout;
+mod environment;
+mod named;
 #[cfg(test)]
 mod tests;
+mod used;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,7 +22,8 @@ use duress_scenario::{Scenario, format_duration};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use self::programs::Environment;
+use self::environment::Environment;
+pub use self::used::{FileRecorder, UsedFiles};
 use crate::{Failure, files, program};
 
 /// The input that is present if a scenario names more files than are hashed.
@@ -73,7 +78,7 @@ impl Inputs {
     }
 
     fn with_yaml(mut self, yaml: &str, directory: Option<PathBuf>, environment: &Environment) -> Inputs {
-        let named = programs::named_by(yaml, directory, environment);
+        let named = named::named_by(yaml, directory, environment);
         self.0.extend(named.hashes.into_iter().map(|(name, hash)| (format!("the hash of {name}"), hex(hash))));
         self.0.extend(named.is_truncated.then(|| (TRUNCATED.into(), "truncated".into())));
         self.with_hash("the hash of the scenario", &named.portable_yaml)

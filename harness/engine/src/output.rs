@@ -7,6 +7,7 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Component, Path, PathBuf};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use crate::{Failure, RunDir};
 
@@ -14,6 +15,9 @@ use crate::{Failure, RunDir};
 const STANDARD_STREAM: &str = "-";
 /// The length of a [`head`].
 const HEAD_BYTES: u64 = 1 << 20;
+
+/// The outputs of this process that have passed [`check`], without links.
+static CHECKED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
 /// One kind of output.
 #[derive(Clone, Copy)]
@@ -63,7 +67,17 @@ pub fn check(outputs: &[Output<'_>], inputs: &[&Path]) -> Result<(), Failure> {
         }
         earlier.push((place, kind.name));
     }
+    CHECKED.lock().unwrap_or_else(PoisonError::into_inner).extend(earlier.into_iter().map(|(place, _)| place.path));
     Ok(())
+}
+
+/// Whether this process writes to a path without links: as an output, or through a redirection of the shell.
+pub(crate) fn is_written(path: &Path) -> bool {
+    static REDIRECTED: LazyLock<Vec<PathBuf>> = LazyLock::new(|| {
+        ["/dev/stdout", "/dev/stderr"].iter().filter_map(|link| fs::canonicalize(link).ok()).collect()
+    });
+    let checked = CHECKED.lock().unwrap_or_else(PoisonError::into_inner);
+    checked.iter().chain(&*REDIRECTED).any(|output| output == path)
 }
 
 /// Whether a path names a pipe, a terminal or an inherited descriptor. Writing to those replaces nothing.

@@ -46,6 +46,7 @@ pub(super) fn hunt(
         .with("--keep-going", options.keep_going);
     shard.seeds(scenario.seed.unwrap_or_default(), options.seeds)?;
     Hunt::validate(engine(), scenario, &whole)?;
+    engine().used_files().start(scenario);
     let file = args.shard.open(shard, out, &scenario.name, "hunt", inputs)?;
     if options.regressions.is_some() {
         eprintln!("warning: shards neither run nor save the regression seeds in {REGRESSIONS}");

@@ -49,6 +49,7 @@ impl MatrixShard {
             .with_optional("--backend", args.backend.backend.as_ref())
             .with_optional("--runs", args.runs)
             .with_time_limit(args.time.as_ref().map(|text| scenario::duration("--time-limit", text)).transpose()?);
+        engine().used_files().start(&scenario);
         let file = args.shard.open(shard, &scenario_args.out, &scenario.name, "validate", inputs)?;
         let resumed = if args.resume { file.resume()? } else { None };
         Ok(MatrixShard { axes, file, resumed })

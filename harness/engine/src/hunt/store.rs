@@ -8,7 +8,7 @@ use duress_secrets::{StoredScenario, stored};
 use serde::Serialize;
 
 use super::HuntRequest;
-use crate::fingerprint::Inputs;
+use crate::fingerprint::{Inputs, UsedFiles};
 use crate::project::Project;
 use crate::versioned::{self, Versioned};
 use crate::{Engine, Failure, RunDir, SIM, files, scenario};
@@ -17,6 +17,8 @@ use crate::{Engine, Failure, RunDir, SIM, files, scenario};
 const SETTINGS: &str = "settings.txt";
 /// The hashes of Duress and of the programs. Hunts of earlier releases have none.
 const INPUTS: &str = "inputs.json";
+/// The files that the runs have used.
+const USED_FILES: &str = "used-files.json";
 const CHECKPOINT: &str = "checkpoint.json";
 /// The maximum size of a checkpoint or of a file of cases, in bytes.
 pub(super) const MAX_BYTES: u64 = 256 << 20;
@@ -55,6 +57,8 @@ pub(super) fn create(
     let directory = RunDir::with_scenario(engine, out, &folder_name(scenario), scenario)?;
     Project::store(request.source.as_deref(), &directory)?;
     files::write_json(&directory.path().join(INPUTS), &Versioned::new(inputs(engine, scenario)?))?;
+    engine.used_files().start(scenario);
+    engine.used_files().store_in(directory.path().join(USED_FILES))?;
     files::write(&directory.path().join(SETTINGS), settings(request).as_bytes()).map(|()| directory)
 }
 
@@ -89,10 +93,15 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
     if let Some(backend) = request.backend.as_deref().and_then(|name| engine.backend(name)) {
         crate::real::images::prepare(engine, backend, scenario, &duress_containers::RunImages::default())?;
     }
-    match inputs(engine, scenario)?.difference(&earlier.contents) {
-        Some(difference) => Err(refuse(&format!("{difference}, compared with the latest hunt"))),
-        None => Ok(directory),
+    if let Some(difference) = inputs(engine, scenario)?.difference(&earlier.contents) {
+        return Err(refuse(&format!("{difference}, compared with the latest hunt")));
     }
+    let file = directory.path().join(USED_FILES);
+    let used = read_json::<Versioned<UsedFiles>>(&file)?.map(|used| used.contents).unwrap_or_default();
+    engine.used_files().start(scenario);
+    let resumed = engine.used_files().resume(used, |warning| engine.warn(warning));
+    resumed.map_err(|change| refuse(&format!("{change} since the latest hunt")))?;
+    engine.used_files().store_in(file).map(|()| directory)
 }
 
 /// The contents of a file that this module or a search has written. `None` only if it does not exist.

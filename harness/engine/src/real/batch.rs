@@ -254,7 +254,7 @@ impl<'a> Batch<'a> {
         };
         let execution = self.supervise(scenario, &directory, is_overdue, &|launch| {
             let mut options = options.cloned().unwrap_or_default();
-            options.lookups |= self.watched.is_empty();
+            options.lookups |= self.watched.wants_lookups();
             if self.is_simulated() && options != SimulationOptions::default() {
                 program_sim::configure(&directory, &options)?;
             }

@@ -188,10 +188,14 @@ impl Launch<'_> {
     /// Carries out the run in `directory`, which has the scenario's secrets only meanwhile.
     fn run_controller(&self, directory: &RunDir) -> Result<Ended, Failure> {
         let yaml = self.scenario.to_yaml();
+        if self.backend.name() != SIM {
+            self.engine.used_files().add_project()?;
+        }
         directory.hand_over(&yaml)?;
         let ended = self.prepare_and_enter(directory);
         duress_secrets::run::keep_recorded(directory.path(), &yaml)
             .map_err(|e| Failure::infrastructure("cannot remove the secrets from the run directory", e))?;
+        self.engine.used_files().add_run(directory)?;
         ended
     }
 

@@ -45,6 +45,7 @@ struct State {
     /// By the machine's path and by whether programs have read the file.
     versions: BTreeMap<(PathBuf, bool), Version>,
     has_likely_files: bool,
+    runs: u64,
     last_check: Option<Instant>,
     changed: Option<PathBuf>,
 }
@@ -61,9 +62,12 @@ impl WatchedFiles {
         WatchedFiles { began: SystemTime::now(), state: Mutex::default() }
     }
 
-    /// Whether no run has shown its files yet.
-    pub(super) fn is_empty(&self) -> bool {
-        lock(&self.state).versions.is_empty()
+    /// Whether the next simulated run should record its files. That slows it, so ever fewer do. Later runs have other faults,
+    /// and may load other code.
+    pub(super) fn wants_lookups(&self) -> bool {
+        let mut state = lock(&self.state);
+        state.runs += 1;
+        state.versions.is_empty() || state.runs.is_power_of_two()
     }
 
     /// Adds the files that a real run may read, before the first one. Only the simulator sees what programs do read.

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use duress_artifacts::ci::{relative_path, target_line};
 use duress_checker_api::{Class, Tally, Verdict};
+use duress_engine::fingerprint::UsedFiles;
 use duress_engine::scenario::fresh_seed;
 use duress_engine::{Engine, Failure};
 use duress_report::ci::{CiCheck, CiRun, outcome_name};
@@ -54,6 +55,9 @@ pub struct EntryResult {
     /// The text of the repro file of a hunt's first finding.
     #[serde(skip)]
     pub repro: Option<String>,
+    /// The files that the entry's runs have used.
+    #[serde(skip)]
+    pub files: UsedFiles,
 }
 
 /// Runs an entry, retrying up to `retries` times after infrastructure failures. `stops` counts the requests to stop.
@@ -67,6 +71,7 @@ pub(crate) fn run_with_retries(
 ) -> EntryResult {
     let began = Instant::now();
     let scenario = Scenario { seed: Some(scenario.seed.unwrap_or_else(fresh_seed)), ..scenario.clone() };
+    let engine = &engine.recording(&scenario);
     let mut tries = 0;
     loop {
         tries += 1;
@@ -76,7 +81,8 @@ pub(crate) fn run_with_retries(
             outcome.map_or_else(|failure| failed(entry, &scenario, &failure), |outcome| evaluate(entry, outcome));
         let is_stopped = stops.load(Ordering::SeqCst) > 0;
         if result.class != Some(Class::Infrastructure) || is_permanent || tries > retries || is_stopped {
-            return EntryResult { tries, seconds: began.elapsed().as_secs_f64(), seed: scenario.seed, ..result };
+            let (seconds, files) = (began.elapsed().as_secs_f64(), engine.used_files().files());
+            return EntryResult { tries, seconds, seed: scenario.seed, files, ..result };
         }
     }
 }
@@ -213,6 +219,7 @@ pub(crate) fn skipped(entry: &Entry, reason: &str) -> EntryResult {
         rerun: String::new(),
         report: None,
         repro: None,
+        files: UsedFiles::default(),
     }
 }
 

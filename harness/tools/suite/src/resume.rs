@@ -9,6 +9,8 @@ use std::sync::{Mutex, PoisonError};
 
 use duress_checker_api::Verdict;
 use duress_engine::Failure;
+use duress_engine::fingerprint::UsedFiles;
+use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::EntryResult;
@@ -24,6 +26,14 @@ struct Record {
     /// The hash of the entry's inputs when the suite started. A result without one is never reused.
     #[serde(default)]
     fingerprint: Option<String>,
+    #[serde(default)]
+    files: UsedFiles,
+}
+
+impl Record {
+    fn new(mut done: EntryResult, fingerprint: Option<String>) -> Record {
+        Record { files: std::mem::take(&mut done.files), done, fingerprint }
+    }
 }
 
 /// The journal of the running suite.
@@ -35,7 +45,7 @@ impl Journal {
     }
 
     pub(crate) fn append(&self, done: &EntryResult, fingerprint: Option<&str>) -> io::Result<()> {
-        let line = serde_json::to_string(&Record { done: done.clone(), fingerprint: fingerprint.map(String::from) })?;
+        let line = serde_json::to_string(&Record::new(done.clone(), fingerprint.map(String::from)))?;
         self.0.lock().unwrap_or_else(PoisonError::into_inner).write_all((line + "\n").as_bytes())
     }
 }
@@ -64,7 +74,7 @@ impl PreviousResults {
     /// Adds definite results with their fingerprints. They replace those from the journal.
     pub(crate) fn add(&mut self, known: &[(EntryResult, Option<String>)]) {
         for (done, fingerprint) in known.iter().filter(|(done, _)| done.verdict != Verdict::Unknown).cloned() {
-            self.0.insert(done.name.clone(), Record { done, fingerprint });
+            self.0.insert(done.name.clone(), Record::new(done, fingerprint));
         }
     }
 
@@ -72,18 +82,23 @@ impl PreviousResults {
     pub(crate) fn reusable(
         mut self,
         entries: &[Entry],
+        scenarios: &[Scenario],
         fingerprints: &[Option<String>],
     ) -> (Vec<Option<EntryResult>>, Vec<String>) {
         let mut outdated = Vec::new();
-        let reuse = |(entry, fingerprint): (&Entry, &Option<String>)| {
-            let record = self.0.remove(&entry.name)?;
-            if fingerprint.is_some() && record.fingerprint == *fingerprint {
-                return Some(record.done);
+        let reuse = |((entry, scenario), fingerprint): ((&Entry, &Scenario), &Option<String>)| {
+            let Record { done, fingerprint: earlier, files } = self.0.remove(&entry.name)?;
+            if fingerprint.is_some()
+                && earlier == *fingerprint
+                && files.is_complete()
+                && files.change(scenario).is_none()
+            {
+                return Some(EntryResult { files, ..done });
             }
             outdated.push(entry.name.clone());
             None
         };
-        let reused = entries.iter().zip(fingerprints).map(reuse).collect();
+        let reused = entries.iter().zip(scenarios).zip(fingerprints).map(reuse).collect();
         (reused, outdated)
     }
 }

@@ -38,7 +38,7 @@ pub fn run(
     let previous = RunDir::latest(&options.out.join(&folder)).filter(|_| options.resume);
     let mut previous = previous.map(|previous| PreviousResults::read(previous.path())).transpose()?.unwrap_or_default();
     previous.add(&options.known);
-    let (reused, outdated) = previous.reusable(&suite.entries, &fingerprints);
+    let (reused, outdated) = previous.reusable(&suite.entries, &scenarios, &fingerprints);
     let directory = RunDir::create_unlinked(engine, &options.out, &folder)?;
     let journal = Journal::create(directory.path()).map_err(failed)?;
     // Reused results are recorded before `latest` moves, so that no kill can lose them.

@@ -29,6 +29,7 @@ mod races;
 mod recovery;
 mod repros;
 mod restarts;
+mod resuming;
 mod rounds;
 mod runtimes;
 mod sandbox;

@@ -29,11 +29,13 @@ pub struct ShardFile {
     name: String,
     shard: Shard,
     inputs: Inputs,
+    engine: Engine,
     _lock: File,
 }
 
 impl ShardFile {
-    /// Locks the shard's file in `directory`. `name` is that of the scenario or suite.
+    /// Locks the shard's file in `directory`. `name` is that of the scenario or suite. The shard's runs must use `engine`,
+    /// which records their files.
     pub fn open(
         engine: &Engine,
         directory: &Path,
@@ -48,7 +50,7 @@ impl ShardFile {
         output::check(&[RESULT_FILE.at(&path)], &[])?;
         let lock = fs::create_dir_all(directory).and_then(|()| lock(engine, &path));
         let _lock = lock.map_err(|e| Failure::infrastructure(&format!("cannot write {}", path.display()), e))?;
-        Ok(ShardFile { path, name: name.to_owned(), shard, inputs, _lock })
+        Ok(ShardFile { path, name: name.to_owned(), shard, inputs, engine: engine.clone(), _lock })
     }
 
     /// The path of the file.
@@ -73,10 +75,12 @@ impl ShardFile {
     pub fn resume(&self) -> Result<Option<ShardResult>, Failure> {
         let Some(stored) = self.stored()? else { return Ok(None) };
         let other_shard = (stored.shard != self.shard).then(|| format!("the shard is {}", stored.shard));
-        match other_shard.or_else(|| self.inputs.difference(&stored.inputs)) {
-            Some(difference) => Err(self.unresumable(&difference)),
-            None => Ok(Some(stored)),
+        if let Some(difference) = other_shard.or_else(|| self.inputs.difference(&stored.inputs)) {
+            return Err(self.unresumable(&difference));
         }
+        let resumed = self.engine.used_files().resume(stored.files.clone(), |warning| self.engine.warn(warning));
+        resumed.map_err(|change| self.unresumable(&change))?;
+        Ok(Some(stored))
     }
 
     pub(crate) fn unresumable(&self, reason: &str) -> Failure {
@@ -85,8 +89,15 @@ impl ShardFile {
 
     /// Replaces the file. After a crash or a power loss it has either the old or the new state.
     pub(crate) fn save(&self, result: Payload, finished: bool) -> Result<ShardResult, Failure> {
-        let (name, inputs) = (self.name.clone(), self.inputs.clone());
-        let state = ShardResult { version: VERSION, name, shard: self.shard, inputs, finished, result };
+        let state = ShardResult {
+            version: VERSION,
+            name: self.name.clone(),
+            shard: self.shard,
+            inputs: self.inputs.clone(),
+            files: self.engine.used_files().files().of_project(),
+            finished,
+            result,
+        };
         store(&self.path, &state).map(|()| state)
     }
 }

@@ -42,13 +42,15 @@ pub fn merge(files: &[PathBuf]) -> Result<Merged, Failure> {
     let (first, others) = files.split_first().ok_or_else(|| Failure::Usage("there is no result file".into()))?;
     let state = read(first)?;
     let mut seen = BTreeMap::from([(state.shard.index(), first)]);
+    let mut used = state.files.clone();
     let mut merged = Merged { only: None, ..Merged::from(state) };
     for file in others {
-        let ShardResult { shard, inputs, finished, result, .. } = read(file)?;
+        let ShardResult { shard, inputs, files, finished, result, .. } = read(file)?;
         let invalid = |problem: String| Failure::Usage(format!("{}: {problem}", file.display()));
         let other_count = (shard.count() != merged.count)
             .then(|| format!("the number of shards is {} instead of {}", shard.count(), merged.count));
-        if let Some(difference) = other_count.or_else(|| inputs.difference(&merged.inputs)) {
+        let difference = other_count.or_else(|| inputs.difference(&merged.inputs));
+        if let Some(difference) = difference.or_else(|| used.merge(files).err()) {
             return Err(invalid(format!("not a shard of the same command as {}: {difference}", first.display())));
         }
         if let Some(earlier) = seen.insert(shard.index(), file) {

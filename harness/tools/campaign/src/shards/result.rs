@@ -1,6 +1,7 @@
 //! The contents of a result file.
 
 use duress_checker_api::Verdict;
+use duress_engine::fingerprint::UsedFiles;
 use duress_hunt::Totals;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +23,9 @@ pub struct ShardResult {
     pub shard: Shard,
     /// The inputs of the command.
     pub inputs: Inputs,
+    /// The files of the project that the runs have used.
+    #[serde(default)]
+    pub(crate) files: UsedFiles,
     /// Whether the shard has done all of its work. Otherwise it is running, or can be resumed.
     pub finished: bool,
     /// The results so far.

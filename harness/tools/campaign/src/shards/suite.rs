@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::Tally;
+use duress_engine::fingerprint::UsedFiles;
 use duress_report::ci::{CiCheck, CiRun};
 use duress_suite::{EntryResult, MAX_ENTRIES};
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,9 @@ pub struct SuiteEntry {
     pub repro: Option<String>,
     /// The hash of the entry's inputs, for resuming.
     pub(crate) fingerprint: Option<String>,
+    /// The files that its runs have used, also for resuming.
+    #[serde(default)]
+    pub(crate) files: UsedFiles,
     /// The name of the entry's check in CI reports.
     pub(crate) check: String,
     /// The scenario's path, for CI reports.

@@ -26,6 +26,7 @@ pub fn suite(
     {
         let known = |mut entry: SuiteEntry| {
             entry.result.repro = entry.repro;
+            entry.result.files = entry.files;
             (entry.result, entry.fingerprint)
         };
         options.known = earlier.entries.into_values().map(known).collect();
@@ -50,5 +51,14 @@ pub fn suite(
 
 fn stored(Recorded { mut result, fingerprint, ci_report }: Recorded) -> SuiteEntry {
     let check = ci_report.checks.into_iter().next().map(|check| check.name).unwrap_or_default();
-    SuiteEntry { repro: result.repro.take(), result, fingerprint, check, file: ci_report.file, line: ci_report.line }
+    let files = std::mem::take(&mut result.files);
+    SuiteEntry {
+        repro: result.repro.take(),
+        result,
+        fingerprint,
+        files,
+        check,
+        file: ci_report.file,
+        line: ci_report.line,
+    }
 }
