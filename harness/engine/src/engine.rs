@@ -1,8 +1,10 @@
 //! The context that every operation takes as its first argument.
 
-use std::sync::Arc;
+use std::any::{Any, TypeId};
+use std::collections::HashMap;
 #[cfg(feature = "run")]
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use duress_adapter::TargetAdapter;
 use duress_checker_api::Checker;
@@ -11,7 +13,6 @@ use duress_deploy_api::Backend;
 use duress_scenario::Scenario;
 use duress_workload_api::Workload;
 
-use crate::fingerprint::FileRecorder;
 use crate::frontend::Silent;
 #[cfg(feature = "run")]
 use crate::image_resolver::ImageResolver;
@@ -24,7 +25,8 @@ pub struct Engine {
     program_simulator: Option<&'static dyn Backend>,
     definitions: Arc<Definitions>,
     frontend: Arc<dyn Frontend>,
-    used_files: Arc<FileRecorder>,
+    /// One value of each type, for [`Engine::shared`].
+    shared: Arc<Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>>,
     #[cfg(feature = "run")]
     images: Arc<Mutex<ImageResolver>>,
 }
@@ -60,7 +62,7 @@ impl Engine {
             program_simulator,
             definitions: Arc::new(definitions),
             frontend: Arc::new(Silent),
-            used_files: Arc::default(),
+            shared: Arc::default(),
             #[cfg(feature = "run")]
             images: Arc::default(),
         }
@@ -76,17 +78,17 @@ impl Engine {
         self.frontend.as_ref()
     }
 
-    /// The recorder of the files that the runs of this engine and its clones use.
-    pub fn used_files(&self) -> &FileRecorder {
-        &self.used_files
+    /// The value of a type in which this engine and its clones collect facts from their runs.
+    pub(crate) fn shared<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+        let mut all = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let value = all.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
+        value.clone().downcast().expect("each value is stored under its own type")
     }
 
-    /// An engine that records the files of `scenario` apart from those of other runs.
+    /// An engine that knows nothing of this one's runs, such as the files that they have used.
     #[must_use]
-    pub fn recording(&self, scenario: &Scenario) -> Engine {
-        let engine = Engine { used_files: Arc::default(), ..self.clone() };
-        engine.used_files.start(scenario);
-        engine
+    pub fn without_past_runs(&self) -> Engine {
+        Engine { shared: Arc::default(), ..self.clone() }
     }
 
     /// The container images of this engine and its clones.

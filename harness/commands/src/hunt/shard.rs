@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use duress_campaign::batch::Preflight;
 use duress_campaign::shards::Shard;
 use duress_campaign::shards::run::HuntShard;
-use duress_engine::fingerprint::Inputs;
+use duress_engine::fingerprint::{FileRecorder, Inputs};
 use duress_engine::hunt::{Hunt, HuntEvent, HuntRequest, Search};
 use duress_engine::{Failure, RunDir};
 use duress_scenario::Scenario;
@@ -46,7 +46,7 @@ pub(super) fn hunt(
         .with("--keep-going", options.keep_going);
     shard.seeds(scenario.seed.unwrap_or_default(), options.seeds)?;
     Hunt::validate(engine(), scenario, &whole)?;
-    engine().used_files().start(scenario);
+    FileRecorder::of(engine()).start(scenario);
     let file = args.shard.open(shard, out, &scenario.name, "hunt", inputs)?;
     if options.regressions.is_some() {
         eprintln!("warning: shards neither run nor save the regression seeds in {REGRESSIONS}");

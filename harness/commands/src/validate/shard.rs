@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use duress_campaign::batch::Preflight;
 use duress_campaign::shards::{Inputs, Shard, ShardFile, ShardResult};
+use duress_engine::fingerprint::FileRecorder;
 use duress_engine::{Failure, SIM, scenario};
 use duress_validate::TrialRunner;
 use duress_validate::matrix::{Axis, parse};
@@ -49,7 +50,7 @@ impl MatrixShard {
             .with_optional("--backend", args.backend.backend.as_ref())
             .with_optional("--runs", args.runs)
             .with_time_limit(args.time.as_ref().map(|text| scenario::duration("--time-limit", text)).transpose()?);
-        engine().used_files().start(&scenario);
+        FileRecorder::of(engine()).start(&scenario);
         let file = args.shard.open(shard, &scenario_args.out, &scenario.name, "validate", inputs)?;
         let resumed = if args.resume { file.resume()? } else { None };
         Ok(MatrixShard { axes, file, resumed })

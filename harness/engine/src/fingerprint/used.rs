@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use super::{hash_file, hex};
 use crate::program_sim::{LISTINGS_FILE, LOOKUPS_FILE, READS_FILE};
 use crate::project::Named;
 use crate::versioned::Versioned;
-use crate::{Failure, RunDir, files};
+use crate::{Engine, Failure, RunDir, files};
 
 /// The limits on the files of a project whose programs are not observed.
 const MAX_PROJECT_FILES: usize = 10_000;
@@ -68,6 +68,11 @@ impl UsedFiles {
 pub struct FileRecorder(Mutex<Option<Recording>>);
 
 impl FileRecorder {
+    /// The recorder of an engine and its clones.
+    pub fn of(engine: &Engine) -> Arc<FileRecorder> {
+        engine.shared()
+    }
+
     fn lock(&self) -> MutexGuard<'_, Option<Recording>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -8,7 +8,7 @@ use duress_secrets::{StoredScenario, stored};
 use serde::Serialize;
 
 use super::HuntRequest;
-use crate::fingerprint::{Inputs, UsedFiles};
+use crate::fingerprint::{FileRecorder, Inputs, UsedFiles};
 use crate::project::Project;
 use crate::versioned::{self, Versioned};
 use crate::{Engine, Failure, RunDir, SIM, files, scenario};
@@ -57,8 +57,8 @@ pub(super) fn create(
     let directory = RunDir::with_scenario(engine, out, &folder_name(scenario), scenario)?;
     Project::store(request.source.as_deref(), &directory)?;
     files::write_json(&directory.path().join(INPUTS), &Versioned::new(inputs(engine, scenario)?))?;
-    engine.used_files().start(scenario);
-    engine.used_files().store_in(directory.path().join(USED_FILES))?;
+    FileRecorder::of(engine).start(scenario);
+    FileRecorder::of(engine).store_in(directory.path().join(USED_FILES))?;
     files::write(&directory.path().join(SETTINGS), settings(request).as_bytes()).map(|()| directory)
 }
 
@@ -98,10 +98,10 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
     }
     let file = directory.path().join(USED_FILES);
     let used = read_json::<Versioned<UsedFiles>>(&file)?.map(|used| used.contents).unwrap_or_default();
-    engine.used_files().start(scenario);
-    let resumed = engine.used_files().resume(used, |warning| engine.warn(warning));
+    FileRecorder::of(engine).start(scenario);
+    let resumed = FileRecorder::of(engine).resume(used, |warning| engine.warn(warning));
     resumed.map_err(|change| refuse(&format!("{change} since the latest hunt")))?;
-    engine.used_files().store_in(file).map(|()| directory)
+    FileRecorder::of(engine).store_in(file).map(|()| directory)
 }
 
 /// The contents of a file that this module or a search has written. `None` only if it does not exist.

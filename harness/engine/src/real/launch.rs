@@ -18,6 +18,7 @@ use super::isolation::{self, Confirmation, FirstResult, Repetition};
 use super::prepared::{Prepared, PreparedDisks};
 use super::view::StoredView;
 use crate::assemble::Scope;
+use crate::fingerprint::FileRecorder;
 use crate::program_sim::{self, RunFingerprint, SimulationOptions};
 use crate::{Engine, Failure, Interrupt, Interruption, RunDir, RunResults, SIM, check, event_stream, exit};
 
@@ -189,13 +190,13 @@ impl Launch<'_> {
     fn run_controller(&self, directory: &RunDir) -> Result<Ended, Failure> {
         let yaml = self.scenario.to_yaml();
         if self.backend.name() != SIM {
-            self.engine.used_files().add_project()?;
+            FileRecorder::of(self.engine).add_project()?;
         }
         directory.hand_over(&yaml)?;
         let ended = self.prepare_and_enter(directory);
         duress_secrets::run::keep_recorded(directory.path(), &yaml)
             .map_err(|e| Failure::infrastructure("cannot remove the secrets from the run directory", e))?;
-        self.engine.used_files().add_run(directory)?;
+        FileRecorder::of(self.engine).add_run(directory)?;
         ended
     }
 

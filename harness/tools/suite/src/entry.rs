@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use duress_artifacts::ci::{relative_path, target_line};
 use duress_checker_api::{Class, Tally, Verdict};
-use duress_engine::fingerprint::UsedFiles;
+use duress_engine::fingerprint::{FileRecorder, UsedFiles};
 use duress_engine::scenario::fresh_seed;
 use duress_engine::{Engine, Failure};
 use duress_report::ci::{CiCheck, CiRun, outcome_name};
@@ -71,7 +71,8 @@ pub(crate) fn run_with_retries(
 ) -> EntryResult {
     let began = Instant::now();
     let scenario = Scenario { seed: Some(scenario.seed.unwrap_or_else(fresh_seed)), ..scenario.clone() };
-    let engine = &engine.recording(&scenario);
+    let engine = &engine.without_past_runs();
+    FileRecorder::of(engine).start(&scenario);
     let mut tries = 0;
     loop {
         tries += 1;
@@ -81,7 +82,7 @@ pub(crate) fn run_with_retries(
             outcome.map_or_else(|failure| failed(entry, &scenario, &failure), |outcome| evaluate(entry, outcome));
         let is_stopped = stops.load(Ordering::SeqCst) > 0;
         if result.class != Some(Class::Infrastructure) || is_permanent || tries > retries || is_stopped {
-            let (seconds, files) = (began.elapsed().as_secs_f64(), engine.used_files().files());
+            let (seconds, files) = (began.elapsed().as_secs_f64(), FileRecorder::of(engine).files());
             return EntryResult { tries, seconds, seed: scenario.seed, files, ..result };
         }
     }

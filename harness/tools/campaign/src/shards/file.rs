@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use duress_engine::fingerprint::FileRecorder;
 use duress_engine::output::{self, OutputKind};
 use duress_engine::{Engine, Failure};
 use serde::Deserialize;
@@ -78,7 +79,7 @@ impl ShardFile {
         if let Some(difference) = other_shard.or_else(|| self.inputs.difference(&stored.inputs)) {
             return Err(self.unresumable(&difference));
         }
-        let resumed = self.engine.used_files().resume(stored.files.clone(), |warning| self.engine.warn(warning));
+        let resumed = FileRecorder::of(&self.engine).resume(stored.files.clone(), |warning| self.engine.warn(warning));
         resumed.map_err(|change| self.unresumable(&change))?;
         Ok(Some(stored))
     }
@@ -94,7 +95,7 @@ impl ShardFile {
             name: self.name.clone(),
             shard: self.shard,
             inputs: self.inputs.clone(),
-            files: self.engine.used_files().files().of_project(),
+            files: FileRecorder::of(&self.engine).files().of_project(),
             finished,
             result,
         };
