@@ -56,11 +56,12 @@ const REQUEST: &[Opt] = &[
     Opt::words(
         "absent",
         "The statuses that mean \"not found\". Include `missing` if a response with nothing at `value` means the \
-         same. The default is 404.",
+         same. `200 no such key` also requires that text in the body. The default is 404.",
     ),
     Opt::words(
         "fails",
-        "The statuses that prove that the operation had no effect. Any other status outside 200 to 299 is indeterminate.",
+        "The statuses that prove that the operation had no effect, each with a text as in `absent` if needed. Any other \
+         status outside 200 to 299 is indeterminate.",
     ),
     Opt::phrase(
         "done",

@@ -235,9 +235,20 @@ impl NodePlaceholders<'_> {
         if nodes.is_empty() && selector != "others" {
             return None;
         }
-        let each: Result<Vec<String>, String> =
-            nodes.into_iter().map(|node| NodePlaceholders { node, ..self.lasting() }.fill(text)).collect();
+        let each: Result<Vec<String>, String> = nodes.into_iter().map(|node| self.fill_for(node, text)).collect();
         Some(each.map(|each| each.join(separator)))
+    }
+
+    /// Expands a text for another node. Each node's directories are in one that has its name.
+    fn fill_for(&self, node: usize, text: &str) -> Result<String, String> {
+        let [own, other] = [self.node, node].map(|node| format!("/{}/", self.nodes[node].0));
+        let moved = |path: &str| match path.rsplit_once(&own) {
+            Some((above, below)) => format!("{above}{other}{below}"),
+            None => path.to_owned(),
+        };
+        let directories = self.directories.map(|(data, files)| (moved(data), moved(files)));
+        let directories = directories.as_ref().map(|(data, files)| (data.as_str(), files.as_str()));
+        NodePlaceholders { node, directories, ..self.lasting() }.fill(text)
     }
 }
 

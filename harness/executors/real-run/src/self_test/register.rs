@@ -12,7 +12,15 @@ const THIRD: i64 = 73;
 
 impl RegisterTest {
     pub(super) async fn sequence(self, pass: &mut Pass<'_>) -> Result<(), PassFailure> {
+        let fresh = pass.perform(Function::Read, Value::Nil).await;
         match pass.perform(Function::Write, FIRST.into()).await.outcome {
+            // Only numbers are written, so a text is the server's way to say that there is no value.
+            Outcome::Ok if fresh.outcome == Outcome::Ok && fresh.result.as_text().is_some() => {
+                return Err(PassFailure::Wrong(format!(
+                    "a read of a new key returned {}. If that means no value, say so, for HTTP with `absent: [\"200 TEXT\"]`",
+                    fresh.result
+                )));
+            }
             Outcome::Ok => {}
             Outcome::Fail if self.any_key => return Err(PassFailure::Wrong("a write failed".into())),
             Outcome::Info if self.any_key => return Err(pass.indeterminate()),

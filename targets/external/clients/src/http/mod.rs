@@ -93,7 +93,7 @@ impl Session for Http {
             call.fields = template.fields.extract(&from_exact_json(body).unwrap_or_default());
         }
         let is_read = !op.is_probe() && (op.f.is_read() || op.name() == "pending");
-        match redirect(head, op.f.is_read()).filter(|_| !template.rules.fails.contains(&status)) {
+        match redirect(&reply, op.f.is_read()).filter(|_| !template.rules.is_rejection(status, body)) {
             Some(redirect) => {
                 let message = format!("status-{status}: redirect to {}", redirect.host);
                 let failure = Failure { redirect: Some(Box::new(redirect)), ..Failure::definite(message) };
@@ -218,13 +218,18 @@ fn is_partial(head: &Parts) -> bool {
 }
 
 /// The redirect in a response, if it is safe to follow. Only 307 and 308 promise that a change was not executed.
-fn redirect(head: &Parts, read_only: bool) -> Option<Redirect> {
+fn redirect(Reply { uri, head, .. }: &Reply, read_only: bool) -> Option<Redirect> {
     match head.status {
         StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => {}
         StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND if read_only => {}
         _ => return None,
     }
-    let location: Uri = head.headers.get(LOCATION)?.to_str().ok()?.parse().ok()?;
+    let reference = head.headers.get(LOCATION)?.to_str().ok()?;
+    let location: Uri = match reference.strip_prefix("//") {
+        Some(_) => format!("http:{reference}").parse().ok()?,
+        None if reference.split(['/', '?']).next()?.ends_with(':') => reference.parse().ok()?,
+        None => pages::resolve(uri, reference).parse().ok()?,
+    };
     let default_port = location.scheme_str().map(|scheme| if scheme == "https" { 443 } else { 80 });
     Some(Redirect {
         host: location.host().unwrap_or_default().into(),

@@ -133,13 +133,21 @@ pub(super) fn next_link(head: &Parts) -> Option<&str> {
 }
 
 /// The path and query of a link. Its host is ignored, because a service often advertises a public name.
-fn resolve(base: &Uri, link: &str) -> String {
+pub(super) fn resolve(base: &Uri, link: &str) -> String {
     let absolute = link.parse::<Uri>().ok().filter(|uri| uri.scheme().is_some());
     match absolute.as_ref().and_then(Uri::path_and_query) {
         Some(path) => path.to_string(),
         None if link.starts_with('/') => link.into(),
         None if link.starts_with('?') => format!("{}{link}", base.path()),
-        None => format!("{}/{link}", base.path().rsplit_once('/').unwrap_or_default().0),
+        None => {
+            let mut directory = base.path().rsplit_once('/').unwrap_or_default().0;
+            let mut link = link.trim_start_matches("./");
+            while let Some(rest) = link.strip_prefix("../") {
+                directory = directory.rsplit_once('/').unwrap_or_default().0;
+                link = rest;
+            }
+            format!("{directory}/{link}")
+        }
     }
 }
 

@@ -19,6 +19,23 @@ pub(super) const BODY: &str = "body";
 const ACCEPTED: u16 = 202;
 const NO_CONTENT: u16 = 204;
 
+/// A status, and a text that the body must contain. Written as `404` or `200 no such key`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct ReplyPattern {
+    status: u16,
+    text: String,
+}
+
+impl From<u16> for ReplyPattern {
+    fn from(status: u16) -> ReplyPattern {
+        ReplyPattern { status, text: String::new() }
+    }
+}
+
+fn matches_any(patterns: &[ReplyPattern], status: u16, body: &str) -> bool {
+    patterns.iter().any(|pattern| pattern.status == status && body.contains(&pattern.text))
+}
+
 /// The scenario's rules for interpreting a response.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct ResponseRules {
@@ -27,12 +44,12 @@ pub(super) struct ResponseRules {
     /// The location of the accounts whose balances are at `value`.
     pub(super) accounts: Option<String>,
     pub(super) base64: bool,
-    /// The statuses that mean that there is no value.
-    pub(super) absent: Vec<u16>,
+    /// The replies that mean that there is no value.
+    pub(super) absent: Vec<ReplyPattern>,
     /// Whether an unresolved JSON pointer also means that there is no value.
     pub(super) missing: bool,
-    /// The statuses that mean that the operation had no effect.
-    pub(super) fails: Vec<u16>,
+    /// The replies that mean that the operation had no effect.
+    pub(super) fails: Vec<ReplyPattern>,
     /// The location of a flag that says whether the operation was applied.
     pub(super) done: Option<String>,
 }
@@ -48,8 +65,11 @@ impl ResponseRules {
             text => Ok(text.map(ToString::to_string)),
         };
         let status = |name: &str, word: &str| {
-            let number = word.parse().ok().filter(|status| (100..600).contains(status));
-            number.ok_or_else(|| invalid(name, format!("{word:?} is not an HTTP status")).suggest("write it like 404"))
+            let (number, text) = word.split_once(' ').unwrap_or((word, ""));
+            match number.parse() {
+                Ok(status @ 100..600) => Ok(ReplyPattern { status, text: text.into() }),
+                _ => Err(invalid(name, format!("{word:?} is not an HTTP status")).suggest("write it like 404")),
+            }
         };
         let absent = options.words("absent");
         let statuses = absent.iter().filter(|word| *word != "missing").map(|word| status("absent", word));
@@ -63,19 +83,24 @@ impl ResponseRules {
             value,
             accounts,
             base64: options.choice("as") == "base64",
-            absent: if absent.is_empty() { vec![404] } else { statuses.collect::<Result<_, _>>()? },
+            absent: if absent.is_empty() { vec![404.into()] } else { statuses.collect::<Result<_, _>>()? },
             missing: absent.iter().any(|word| word == "missing"),
             fails: options.words("fails").iter().map(|word| status("fails", word)).collect::<Result<_, _>>()?,
             done: location("done")?,
         })
     }
 
+    /// Whether a reply proves that the operation had no effect.
+    pub(super) fn is_rejection(&self, status: u16, body: &str) -> bool {
+        matches_any(&self.fails, status, body)
+    }
+
     /// The evidence in the response to `op`.
     pub(super) fn evidence(&self, op: &Op, shape: ResultShape, status: u16, body: &str) -> Result<Evidence, Failure> {
         let may_be_absent =
             shape != ResultShape::Nothing && !matches!(op.f, Function::Acquire | Function::Generate | Function::Txn);
-        let is_rejection = self.fails.contains(&status);
-        let is_absent = may_be_absent && self.absent.contains(&status) && !is_rejection;
+        let is_rejection = self.is_rejection(status, body);
+        let is_absent = may_be_absent && matches_any(&self.absent, status, body) && !is_rejection;
         if is_absent && (self.value.is_some() || shape == ResultShape::Boolean) {
             return Ok(Evidence::applied(Value::Nil));
         }
@@ -198,8 +223,8 @@ mod tests {
         let rules = |value: Option<&str>, done: Option<&str>| ResponseRules {
             value: value.map(Into::into),
             done: done.map(Into::into),
-            absent: vec![404],
-            fails: vec![409],
+            absent: vec![404.into()],
+            fails: vec![409.into()],
             ..ResponseRules::default()
         };
         let op = |name: &str| Op::on(Function::named(name), "k", 1);

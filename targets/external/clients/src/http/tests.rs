@@ -65,7 +65,10 @@ fn values_survive_json_tls_and_redirects() {
     let templates = [
         (
             "read",
-            post("{}", ResponseRules { value: Some("/value".into()), absent: vec![404], ..ResponseRules::default() }),
+            post(
+                "{}",
+                ResponseRules { value: Some("/value".into()), absent: vec![404.into()], ..ResponseRules::default() },
+            ),
         ),
         (
             "cas",
@@ -75,7 +78,10 @@ fn values_survive_json_tls_and_redirects() {
             ),
         ),
         ("put", redirected("302")),
-        ("add", Request { rules: ResponseRules { fails: vec![307], ..ResponseRules::default() }, ..write.clone() }),
+        (
+            "add",
+            Request { rules: ResponseRules { fails: vec![307.into()], ..ResponseRules::default() }, ..write.clone() },
+        ),
         ("write", write),
     ];
     let config = Config { tls: Some(tls), ..config(&n1, "", &templates) };

@@ -106,7 +106,10 @@ impl Mysql {
         match first.first() {
             Some(&ERROR) => return failure(&first).map(Err),
             Some(&OK) => {
-                return ResultTrailer::from_ok(&first).map(|end| Ok((Rows { table: None, count: end.count }, end)));
+                // The packet ends with a text such as `Rows matched: 1  Changed: 0  Warnings: 0`.
+                let is_unchanged = String::from_utf8_lossy(&first).contains("  Changed: 0 ");
+                let end = ResultTrailer::from_ok(&first)?;
+                return Ok(Ok((Rows { table: None, count: end.count, is_unchanged }, end)));
             }
             _ => {}
         }
@@ -120,7 +123,7 @@ impl Mysql {
             }
             if is_eof(&packet) {
                 let end = ResultTrailer::from_eof(&packet, table.len())?;
-                return Ok(Ok((Rows { table: Some(table), count: end.count }, end)));
+                return Ok(Ok((Rows { table: Some(table), count: end.count, is_unchanged: false }, end)));
             }
             table.push(parse_row(&packet, budget)?);
         }

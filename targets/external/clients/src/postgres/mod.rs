@@ -131,7 +131,7 @@ impl Database for Postgres {
                     table.get_or_insert_default().push(cells);
                 }
                 Ok(SimpleQueryMessage::CommandComplete(count)) => {
-                    batch.results.push(Rows { table: table.take(), count })
+                    batch.results.push(Rows { table: table.take(), count, is_unchanged: false })
                 }
                 Ok(_) => {}
                 Err(error) => {

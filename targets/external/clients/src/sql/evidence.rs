@@ -12,6 +12,8 @@ use crate::values::{ResultShape, boolean, decode};
 struct BatchEvidence<'a> {
     /// The row counts of the statements that change data.
     counts: Vec<u64>,
+    /// Whether MySQL has reported that none of those has changed a row.
+    is_unchanged: bool,
     /// The last result set, and the statement that produced it.
     table: Option<(Statement, &'a [Vec<Value>])>,
     /// Whether a change followed that result set, as after `SELECT … FOR UPDATE`.
@@ -26,6 +28,7 @@ impl<'a> BatchEvidence<'a> {
     fn new(results: &'a [(Statement, Rows)], dialect: Dialect) -> BatchEvidence<'a> {
         let mut evidence = BatchEvidence {
             counts: Vec::new(),
+            is_unchanged: true,
             table: None,
             changed_after_table: false,
             opaque: None,
@@ -36,6 +39,7 @@ impl<'a> BatchEvidence<'a> {
                 (Statement::Begin | Statement::Commit | Statement::Rollback | Statement::Auxiliary, _) => continue,
                 (Statement::Change, _) | (Statement::ModifyingQuery, None) => {
                     evidence.counts.push(rows.count);
+                    evidence.is_unchanged &= rows.is_unchanged;
                     evidence.changed_after_table = true;
                 }
                 (Statement::Call, None) if !dialect.mysql => evidence.procedure_returned = true,
@@ -62,6 +66,11 @@ impl<'a> BatchEvidence<'a> {
         !self.counts.is_empty() && self.counts.iter().all(|count| *count == 0) && !has_unknown_effect
     }
 
+    /// Whether the batch has no result set, and each of its changes has matched a row.
+    fn has_only_matches(&self) -> bool {
+        self.table.is_none() && !self.counts.is_empty() && !self.counts.contains(&0)
+    }
+
     fn describe(&self) -> String {
         match self.final_cell() {
             Some((_, Some(cell))) => cell.to_string(),
@@ -83,6 +92,10 @@ pub(super) fn extract(
     let has = |wanted: &[&str]| keywords.iter().any(|keyword| wanted.contains(&keyword.as_str()));
     let skips_duplicates = has(&["CONFLICT", "DUPLICATE", "IGNORE", "MERGE"]) || (has(&["INSERT"]) && has(&["EXISTS"]));
     let effect = match op.f {
+        // MySQL counts a row that matches even if the statement leaves it as it is, as `SET v = IF(v = 1, 2, v)` may.
+        Function::Cas if dialect.mysql && has(&["IF", "CASE"]) && batch.has_only_matches() => {
+            conditional_assignment(op, &batch, has(&["DUPLICATE"]))
+        }
         Function::Cas => match compare_and_set(op, &batch) {
             Some(true) => Effect::Applied,
             Some(false) => Effect::Declined,
@@ -120,6 +133,17 @@ fn is_value(cell: &Value, value: &Value) -> bool {
 /// A cell that is `true` or `false`, as opposed to a number.
 fn explicit_boolean(cell: &Value) -> Option<bool> {
     boolean(cell).filter(|_| cell.as_text().is_some_and(|text| text.starts_with(char::is_alphabetic)))
+}
+
+/// The effect of a compare-and-set in MySQL whose condition may be in its assignment.
+fn conditional_assignment(op: &Op, batch: &BatchEvidence<'_>, is_upsert: bool) -> Effect {
+    let keeps_value = matches!(op.value.as_sequence(), Some([from, to]) if from == to);
+    // An upsert counts 1 for a new row and for an unchanged one, and 2 for a changed one.
+    let is_unclear = if is_upsert { batch.counts.contains(&1) } else { keeps_value };
+    if is_unclear {
+        return Effect::unclear("a row count that shows whether the value was equal", batch.describe());
+    }
+    if batch.is_unchanged { Effect::Declined } else { Effect::Applied }
 }
 
 /// Whether a compare-and-set was applied, or `None` if the evidence is missing or contradictory.

@@ -50,6 +50,8 @@ pub(crate) struct Rows {
     pub(crate) table: Option<Vec<Vec<Value>>>,
     /// The number of rows that it matched or returned.
     pub(crate) count: u64,
+    /// Whether MySQL has reported that an `UPDATE` left all of them as they were.
+    pub(crate) is_unchanged: bool,
 }
 
 impl std::fmt::Display for Batch {
