@@ -22,6 +22,18 @@ pub struct Reads {
 }
 
 impl Reads {
+    /// Counts the reads of a history.
+    pub fn of(run: &RunView<'_>) -> Reads {
+        let mut reads = Reads::default();
+        for read in run.operations().filter(|operation| operation.op.f.is_read() && operation.outcome == Outcome::Ok) {
+            match read.effect(run.conventions) {
+                KnownEffect::Nothing => reads.discarded += 1,
+                _ => reads.used += 1,
+            }
+        }
+        reads
+    }
+
     /// Records the discarded reads in a report, in place of any earlier count.
     pub fn account(self, report: &mut Report) {
         if self.discarded == 0 {
@@ -51,14 +63,7 @@ pub fn account_view(run: &RunView<'_>, report: &mut Report) {
     if !run.foreign && run.conventions.nil_read == NilRead::Unset {
         return;
     }
-    let mut reads = Reads::default();
-    for read in run.operations().filter(|operation| operation.op.f.is_read() && operation.outcome == Outcome::Ok) {
-        match read.effect(run.conventions) {
-            KnownEffect::Nothing => reads.discarded += 1,
-            _ => reads.used += 1,
-        }
-    }
-    reads.account(report);
+    Reads::of(run).account(report);
     // Lock operations have no values by nature.
     let is_lock = |operation: OperationRef<'_>| {
         ["acquire", "release", "lock"].iter().any(|word| operation.op.f.name().to_lowercase().contains(word))

@@ -6,7 +6,9 @@
 
 use std::sync::Arc;
 
-use duress_checker_api::{Class, Examination, Verdict};
+use duress_checker_api::nil_reads::Reads;
+use duress_checker_api::{Class, Examination, Run, RunView, Verdict};
+use duress_core::history::NilRead;
 use duress_core::history::packed::CompactHistory;
 use duress_formats::{Doubt, OtherReading, other_readings};
 
@@ -54,6 +56,47 @@ pub(crate) fn withhold_doubted<'d>(
         }
     }
     Ok(first)
+}
+
+/// Makes a valid verdict unknown if it rests on nil reads that were discarded by default. Knossos takes those for reads
+/// without a result, but a register that has lost its value returns nil too.
+pub(crate) fn withhold_discarded(
+    checked: &mut Checked,
+    history: &CompactHistory,
+    again: Option<&Input>,
+    reading: &ReadPlan,
+    timer: Timer,
+    check: &dyn Fn(&Arc<CompactHistory>) -> Result<Checked, Error>,
+) -> Result<(), Error> {
+    let is_valid = |report: &Examination| report.verdict == Verdict::Valid;
+    let has_discarded = || match RunView::imported(history) {
+        Some(run) => Reads::of(&run).discarded > 0,
+        None => Reads::of(&(&Run::imported(history.expanded())).into()).discarded > 0,
+    };
+    // A history in memory has the conventions that its caller chose.
+    let is_chosen = reading.nil_read.is_some() || matches!(again, Some(Input::History(_)));
+    let may_discard = !is_chosen && history.sample().conventions.nil_read == NilRead::Unknown;
+    if !may_discard || !checked.iter().any(|(report, _)| is_valid(report)) || !has_discarded() {
+        return Ok(());
+    }
+    let (again, mut plan) = (again.cloned(), reading.clone());
+    plan.nil_read = Some(NilRead::Unset);
+    let others = match timer.run(move || again.map(|input| input.read_repeatable(&plan)))?.flatten() {
+        Some(read) => check(&read?.0.history)?,
+        None => Vec::new(),
+    };
+    for (at, (report, _)) in checked.iter_mut().enumerate().filter(|(_, (report, _))| is_valid(report)) {
+        let other = others.get(at).map(|(other, _)| other);
+        if other.is_none_or(|other| other.verdict != Verdict::Valid) {
+            let summary = "The verdict depends on whether a read of nil found its key unset. Pass --nil-read unset if \
+                           so, and --nil-read unknown if such a read has no result.";
+            let with_unset =
+                other.map(|other| format!("With --nil-read unset, it is {}: {}", other.verdict, other.summary));
+            *report = Examination::unknown(&report.checker, Class::Inconclusive, summary)
+                .with_explanation(Vec::from_iter(with_unset));
+        }
+    }
+    Ok(())
 }
 
 /// Makes each violation unknown that an alternative reading may remove. `again` yields the text of `read`, and

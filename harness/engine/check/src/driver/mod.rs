@@ -64,6 +64,7 @@ pub fn check_detailed(input: Input, options: &Options, plan: &ReadPlan) -> Resul
     let check = |history: &Arc<CompactHistory>| check_history(history, &options.models, settings, timer);
     let mut checked = check(&read.history)?;
     doubt::withhold_doubted(&mut checked, &read.doubts, again.as_ref(), &plan, timer, &check)?;
+    doubt::withhold_discarded(&mut checked, &read.history, again.as_ref(), &plan, timer, &check)?;
     doubt::withhold_violations(&mut checked, &read, again, &plan, timer, &check)?;
     let unfinished = match RunView::imported(&read.history) {
         Some(run) => duress_checker_api::unfinished_view(&run).map(Examination::new),
