@@ -91,6 +91,9 @@ pub struct Totals {
     /// Present if the hunt had no faults to inject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_faults: Option<NoFaults>,
+    /// Whether a stored regression could not run, because it no longer fits the scenario.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unfitting_regression: bool,
     /// The known findings, which are not among `findings`.
     #[serde(default, skip_serializing_if = "KnownTotals::is_empty")]
     pub known: KnownTotals,
@@ -201,7 +204,8 @@ impl Totals {
         } else if processes.gave_up {
             searched.mark_gap(Class::Infrastructure);
         }
-        if self.unchecked_invariant().is_some() || self.lacks_faults() || processes.unchecked_regressions > 0 {
+        let lacks_regression = processes.unchecked_regressions > 0 || self.has_unfitting_regression;
+        if self.unchecked_invariant().is_some() || self.lacks_faults() || lacks_regression {
             searched.mark_gap(Class::Inconclusive);
         }
         std::iter::once(searched).chain(self.written_claim().map(|written| written.tally))
@@ -258,6 +262,10 @@ impl Totals {
         }
         if self.processes.as_ref().is_some_and(|counts| counts.unchecked_regressions > 0) {
             return Some("a regression did not reach its situation often enough, so its bug may still exist".into());
+        }
+        if self.has_unfitting_regression {
+            let remedy = "Undo the edit of its faults, hosts or duration, or delete the case from `duress-seeds`";
+            return Some(format!("a regression no longer fits the scenario, so its bug may still exist. {remedy}"));
         }
         if self.known.runs == self.runs && self.runs > 0 && self.known.complete == 0 {
             return Some("known findings kept every run from meeting its obligations".into());
@@ -350,6 +358,7 @@ impl Totals {
         }
         self.runs += other.runs;
         self.no_faults = self.no_faults.max(other.no_faults);
+        self.has_unfitting_regression |= other.has_unfitting_regression;
         self.failed += other.failed;
         self.unknown += other.unknown;
         self.first_unknown_seed = lowest(self.first_unknown_seed, other.first_unknown_seed);

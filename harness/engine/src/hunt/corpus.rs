@@ -63,7 +63,7 @@ impl<'a> CorpusDirectory<'a> {
         self.seed = self.seed.derive("next");
         let mut cases = Vec::new();
         for path in &paths {
-            cases.extend(read_cases(self.engine, self.format, path, MAX_CASES / paths.len())?);
+            cases.extend(read_cases(self.engine, self.format, path, MAX_CASES / paths.len())?.0);
         }
         cases.retain(|case| self.known.insert(Seed(0).derive(&format!("{case:?}")).0));
         Ok(cases)
@@ -89,13 +89,13 @@ impl<'a> CorpusDirectory<'a> {
     }
 }
 
-/// Reads up to `max` cases of a file, and warns of those that do not fit the hunt. A missing file has none.
+/// Reads up to `max` cases of a file, and counts those that do not fit the hunt. A missing file has none.
 pub(super) fn read_cases(
     engine: &Engine,
     format: &CaseFormat<'_>,
     file: &Path,
     max: usize,
-) -> Result<Vec<Arc<Recipe>>, Failure> {
+) -> Result<(Vec<Arc<Recipe>>, usize), Failure> {
     let located = |problem: String| Failure::Usage(format!("{}: {problem}", file.display()));
     let text = String::from_utf8(store::read(file)?.unwrap_or_default()).map_err(|error| located(error.to_string()))?;
     let (cases, foreign) = format.read(&text, max).map_err(located)?;
@@ -103,5 +103,5 @@ pub(super) fn read_cases(
         engine
             .warn(&format!("warning: {}: skipped {foreign} cases for other faults, hosts or timeouts", file.display()));
     }
-    Ok(cases)
+    Ok((cases, foreign))
 }

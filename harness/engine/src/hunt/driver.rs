@@ -102,6 +102,7 @@ impl<'a> Hunt<'a> {
         let has_faults = !scenario.fault_kinds().is_empty() || !executor.additional_faults().is_empty();
         let reason = if scenario.faults == Faults::None { NoFaults::Requested } else { NoFaults::NoneTolerated };
         earlier.0.no_faults = (!has_faults).then_some(reason);
+        earlier.0.has_unfitting_regression = seeds.as_ref().is_some_and(|seeds| seeds.unfitting > 0);
         Ok(Hunt { engine, request, notify, scenario, executor, search, runs, seeds, directory, earlier })
     }
 
@@ -186,7 +187,16 @@ impl<'a> Hunt<'a> {
         if let passed @ 1.. = files.passed.into_inner() {
             notify(HuntEvent::RegressionsPassed(passed));
         }
-        self.checkpoint(&mut searched.totals)?;
+        // A full disk must not hide a finding.
+        let has_findings = !searched.totals.findings.is_empty();
+        let tolerate = |stored: Result<(), Failure>| match stored {
+            Err(failure) if has_findings => {
+                engine.warn(&format!("warning: {failure}"));
+                Ok(())
+            }
+            stored => stored,
+        };
+        tolerate(self.checkpoint(&mut searched.totals))?;
         notify(HuntEvent::Searched(&searched.totals));
         for file in self.seeds.iter().flat_map(|seeds| seeds.add(engine, &searched.examples, &format)) {
             notify(HuntEvent::RegressionAdded(&file));
@@ -204,7 +214,7 @@ impl<'a> Hunt<'a> {
                 (record.repro_seed, record.needs_repro) = (seed, false);
             }
             searched.totals.findings[at].replace_repro(record);
-            self.checkpoint(&mut searched.totals)?;
+            tolerate(self.checkpoint(&mut searched.totals))?;
             let record = &searched.totals.findings[at];
             simulated.extend(finding.map(|mut finding| {
                 (finding.count, finding.seed, finding.path) =
@@ -237,13 +247,14 @@ impl<'a> Hunt<'a> {
         if let Some(directory) = &self.directory {
             // It is no finding, so its file is not named `*.repro.yaml`.
             let path = directory.path().join("undecided.yaml");
-            hunt.undecided =
-                undecided.map(|repro| files::write(&path, repro.to_yaml().as_bytes()).map(|()| path)).transpose()?;
+            if let Some(repro) = undecided {
+                tolerate(files::write(&path, repro.to_yaml().as_bytes()).map(|()| hunt.undecided = Some(path)))?;
+            }
             let output = hunt.output();
             if output.real.is_none() {
-                store::write_result(directory, "coverage.json", &output.coverage)?;
+                tolerate(store::write_result(directory, "coverage.json", &output.coverage))?;
             }
-            store::write_result(directory, "hunt.json", &output)?;
+            tolerate(store::write_result(directory, "hunt.json", &output))?;
         }
         Ok(hunt)
     }

@@ -23,6 +23,8 @@ const AS_WRITTEN: &str = "as-written";
 pub(super) struct SeedStore {
     file: PathBuf,
     known: Vec<Origin>,
+    /// The number of cases that no longer fit the scenario.
+    pub(super) unfitting: usize,
 }
 
 /// The start of the names of a scenario's files. A seed means another run in each simulator and on real processes.
@@ -61,7 +63,7 @@ impl SeedStore {
         if !folder.is_dir() {
             return Err(Failure::Usage(format!("the regression directory {} does not exist", folder.display())));
         }
-        let mut store = SeedStore { file: folder.join(format!("{name}.txt")), known: Vec::new() };
+        let mut store = SeedStore { file: folder.join(format!("{name}.txt")), known: Vec::new(), unfitting: 0 };
         for (line, number) in lines(&store.file)?.iter().zip(1..) {
             let text = String::from_utf8_lossy(line);
             match parse(line) {
@@ -75,7 +77,8 @@ impl SeedStore {
         }
         store.known.sort_by_key(|origin| (origin.seed(), matches!(origin, Origin::Written(_))));
         store.known.dedup();
-        let cases = read_cases(engine, format, &store.case_file(), usize::MAX)?;
+        let (cases, unfitting) = read_cases(engine, &format.lenient(), &store.case_file(), usize::MAX)?;
+        store.unfitting = unfitting;
         store.known.extend(cases.into_iter().map(Origin::Derived));
         if store.known.len() > MAX_REGRESSIONS {
             engine
@@ -101,7 +104,7 @@ impl SeedStore {
     /// Adds the runs that are new, and returns the files that have changed. Every other line stays as it is.
     pub(super) fn add(&self, engine: &Engine, examples: &[Example], format: &CaseFormat<'_>) -> Vec<PathBuf> {
         let mut changed = Vec::new();
-        for example in examples {
+        for example in examples.iter().filter(|example| !self.known.contains(&example.origin)) {
             let file = self.file_of(&example.origin);
             match insert(&file, example, format) {
                 Ok(true) if !changed.contains(&file) => changed.push(file),

@@ -46,6 +46,8 @@ pub struct CaseFormat<'a> {
     fault_model: String,
     /// The kinds of faults that a hunt of programs adds to the scenario's.
     implied: Vec<Kind>,
+    /// Whether a case of another fault model is read too, provided that its faults and hosts fit.
+    is_lenient: bool,
 }
 
 impl<'a> CaseFormat<'a> {
@@ -62,12 +64,23 @@ impl<'a> CaseFormat<'a> {
         );
         let executor = extras.map_or_else(|| "processes".to_owned(), |extras| format!("{extras:?}"));
         let text = format!("{limits:?} {:?} {:?} {executor}", scenario.time, scenario.faults);
-        CaseFormat { scenario, extras, fault_model: format!("{:016x}", Seed(0).derive(&text).0), implied: Vec::new() }
+        CaseFormat {
+            scenario,
+            extras,
+            fault_model: format!("{:016x}", Seed(0).derive(&text).0),
+            implied: Vec::new(),
+            is_lenient: false,
+        }
     }
 
     /// The format that also accepts these kinds of faults.
     pub fn implying(self, implied: Vec<Kind>) -> CaseFormat<'a> {
         CaseFormat { implied, ..self }
+    }
+
+    /// The format for regressions, which must outlast an edit of the scenario.
+    pub fn lenient(&self) -> CaseFormat<'a> {
+        CaseFormat { fault_model: self.fault_model.clone(), implied: self.implied.clone(), is_lenient: true, ..*self }
     }
 
     /// Serializes cases as JSON Lines.
@@ -112,6 +125,8 @@ impl<'a> CaseFormat<'a> {
                 .map_err(|e| e.to_string().replace(" at line 1 column ", " at column "))?;
             match line.format {
                 FORMAT if line.fault_model == self.fault_model => Ok(Some(Arc::new(self.recipe(&line)?))),
+                // The seed of a state machine's case also draws its settings, which depend on the faults.
+                FORMAT if self.is_lenient && self.extras.is_none() => Ok(self.recipe(&line).ok().map(Arc::new)),
                 FORMAT => Ok(None),
                 other => {
                     Err(format!("unsupported corpus format {other}; this version of Duress reads format {FORMAT}"))

@@ -19,7 +19,11 @@ use crate::replay::Reproduction;
 
 impl ProgramExecutor<'_> {
     fn context(&self) -> Context<'_> {
-        Context { format: self.case_format(), plugins: self.engine.definitions(), written: &self.swarm.written }
+        Context {
+            format: self.case_format().lenient(),
+            plugins: self.engine.definitions(),
+            written: &self.swarm.written,
+        }
     }
 
     /// Stores the repro of a finding beside its regression. If a line cannot describe the shrunk run, `unshrunk` is stored.

@@ -165,7 +165,12 @@ impl ReproStore {
 
     /// The repros of a regression.
     pub(super) fn of(&self, regression: &str) -> Vec<&StoredRepro> {
-        self.repros.iter().filter(|repro| repro.regression == regression).collect()
+        // The hash at the end of a case's identifier changes with an edit of the scenario.
+        let without_hash = |name: &str| name.strip_prefix("case ")?.split(' ').next().map(String::from);
+        let is_known = self.repros.iter().any(|repro| repro.regression == regression);
+        let case = without_hash(regression).filter(|_| !is_known);
+        let is_own = |name: &str| name == regression || (case.is_some() && without_hash(name) == case);
+        self.repros.iter().filter(|repro| is_own(&repro.regression)).collect()
     }
 
     /// Adds a repro, and returns whether the file has changed. An earlier one stays, unless only the new one has a rate.
