@@ -26,13 +26,19 @@ pub struct Outage {
 /// The most severe failure of the closing self-test, if it has any.
 pub fn outage(events: &[Event]) -> Option<Outage> {
     let (_, worst) = UnprovenOperation::all(events).into_iter().min_by_key(|(_, one)| one.symptom)?;
-    let UnprovenOperation { function, symptom, attempts, waited_ms, error } = worst;
+    let UnprovenOperation { function, symptom, attempts, waited_ms, error, nodes } = worst;
     let (signature, problem) = match symptom {
         Symptom::NeverGranted => ("a lock is never granted", "never got the lock again"),
         Symptom::UpdateFails => ("updates fail", "never succeeded again"),
         Symptom::ReadFails => ("reads fail", "never succeeded again"),
         Symptom::NoEffect => (NO_EFFECT, "was acknowledged and never took effect"),
         Symptom::Declined | Symptom::Untested => return None,
+    };
+    let (signature, problem) = match nodes {
+        Some((now, before)) => {
+            ("fewer nodes serve", format!("works through only {now} of the {before} nodes that served it"))
+        }
+        None => (signature, problem.to_owned()),
     };
     let (attempts, waited) = (text::count(attempts, "attempt"), text::span(Duration::from_millis(waited_ms)));
     let mut summary = format!("All faults were healed, but `{function}` {problem}: {attempts} in {waited}.");

@@ -23,6 +23,8 @@ struct Executions<'r> {
     /// Those during the main phase.
     under_faults: Vec<&'r CommandRecord>,
     attempts: usize,
+    /// The number of those that have passed.
+    passed: usize,
     last: &'r CommandRecord,
     ended: Time,
 }
@@ -82,15 +84,18 @@ impl Checker for ProjectTests {
         let all = final_commands(&records);
         let mut report = Examination::valid(NAME, self.claim());
         let mut shortfall = all.is_empty().then(|| "The run did not reach its final commands.".to_owned());
-        for Executions { last, attempts, ended, .. } in &all {
+        for Executions { last, attempts, passed, ended, .. } in &all {
             let (name, description) = (&last.name, last.description.replace(char::is_control, " "));
             match last.status {
                 CommandStatus::Succeeded => {}
                 // An interrupted run may have had attempts left.
                 CommandStatus::Failed if run.complete => {
                     let attempts = text::count(*attempts, "attempt");
-                    let summary =
-                        format!("All faults were healed, but `{name}` still fails after {attempts}: {description}");
+                    let failure = match passed {
+                        0 => format!("still fails after {attempts}"),
+                        _ => format!("keeps failing, and passes only {passed} of {attempts}"),
+                    };
+                    let summary = format!("All faults were healed, but `{name}` {failure}: {description}");
                     report =
                         Examination::invalid(NAME, summary).with_signatures(vec![name.to_string()]).at(Some(*ended));
                 }
@@ -113,7 +118,7 @@ fn final_commands(records: &[(Time, CommandRecord)]) -> Vec<Executions<'_>> {
         if !planned.kind.is_final() || planned.status != CommandStatus::Planned {
             continue;
         }
-        let mut one = Executions { under_faults: Vec::new(), attempts: 0, last: planned, ended: *time };
+        let mut one = Executions { under_faults: Vec::new(), attempts: 0, passed: 0, last: planned, ended: *time };
         for (ended, record) in records {
             if record.name != planned.name || record.status == CommandStatus::Planned {
                 continue;
@@ -122,6 +127,7 @@ fn final_commands(records: &[(Time, CommandRecord)]) -> Vec<Executions<'_>> {
                 one.under_faults.push(record);
             } else if record.kind.is_final() {
                 (one.attempts, one.last, one.ended) = (one.attempts + 1, record, *ended);
+                one.passed += usize::from(record.status == CommandStatus::Succeeded);
             }
         }
         all.push(one);

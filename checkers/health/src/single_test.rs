@@ -41,6 +41,13 @@ impl Checker for SingleTest {
         let met = Evidence::new(Obligation::Drivers, None);
         let description = record.description.replace(char::is_control, " ");
         let (signature, event) = match record.status {
+            CommandStatus::Succeeded if has_link_fault(run) => {
+                return undecided(
+                    "A network fault met none of the test's traffic, which stays on its one host. Describe the servers \
+                     in a scenario or a Compose file, or choose other faults."
+                        .into(),
+                );
+            }
             CommandStatus::Succeeded => return Examination::valid(NAME, "The test passed.").with(met),
             CommandStatus::Failed => ("failure", "failed"),
             CommandStatus::Deadlocked => ("deadlock", "deadlocked, with all threads waiting without a timeout"),
@@ -52,4 +59,9 @@ impl Checker for SingleTest {
             .with_signatures(vec![signature.to_owned()])
             .at(Some(ended))
     }
+}
+
+/// The evidence of a fault between hosts counts its links.
+fn has_link_fault(run: &Run<'_>) -> bool {
+    run.faults.iter().flat_map(|fault| &fault.evidence).any(|evidence| evidence.measured.contains_key("links"))
 }

@@ -7,6 +7,7 @@ mod masking;
 #[cfg(feature = "check")]
 mod recheck;
 mod rounds;
+pub(crate) mod workers;
 
 use std::borrow::Cow;
 use std::fs::File;
@@ -35,7 +36,7 @@ pub(crate) use self::masking::masked;
 #[cfg(feature = "check")]
 pub use self::recheck::{CheckedRun, check_run, check_trusted_run, find_run};
 use crate::assemble::{self, Scope};
-use crate::node_logs::{self, FileCheck};
+use crate::node_logs::{self, FileCheck, LogOffsets};
 use crate::{Engine, Failure, RunDir, program_sim};
 
 /// A run's history and its decision, whose fields it exposes.
@@ -178,7 +179,10 @@ fn check_in_scope(
         Some(run) => assemble::manual_examiner(engine, scenario, run),
         None => assemble::examiner(engine, scenario, scope),
     };
-    let mut files = node_logs::examine(directory, scenario, &run.without_operations(), settings.budget.time);
+    let (events, time) = (run.without_operations(), settings.budget.time);
+    let mut files = node_logs::examine(directory, scenario, &events, time, &mut LogOffsets::new());
+    drop(events);
+    files.extend(workers::examine(directory, &run));
     files.extend(early_end.map(|report| {
         let evidence = Evidence::new(Obligation::Recovery, Some(report.summary.clone())).with_class(Class::Unavailable);
         FileCheck::new(program_sim::CHECKER, Examination::silent(program_sim::CHECKER).with(evidence))
@@ -193,17 +197,28 @@ fn check_in_scope(
 /// Whether the history and the logs of a run in progress have a violation already. A known one does not count, or it would
 /// keep a hunt from all later rounds.
 ///
-/// This reads no other file, so that it does not make a simulated run depend on the length of its script.
+/// This reads no other file, so that it does not make a simulated run depend on the length of its script. `searched` has the
+/// parts of the logs that earlier calls have found clean.
 #[cfg(feature = "run")]
-pub(crate) fn has_violation(engine: &Engine, directory: &RunDir, scenario: &Scenario) -> bool {
+pub(crate) fn has_violation(
+    engine: &Engine,
+    directory: &RunDir,
+    scenario: &Scenario,
+    searched: &mut LogOffsets,
+) -> bool {
     let settings = Settings::from(budget_of(scenario));
     let Ok(Some(history)) = packed_history(directory, settings.budget.history_bytes()) else { return false };
     let Ok(run) = RunView::packed(&history) else { return false };
-    let mut examiner = assemble::examiner(engine, scenario, Scope::Varied);
-    for check in node_logs::examine(directory, scenario, &run.without_operations(), settings.budget.time) {
-        examiner = examiner.with(Box::new(check));
-    }
-    rounds::has_new_violation(&examiner.decide_view(&run, &settings), scenario)
+    let is_violated = |searched: &mut LogOffsets| {
+        let mut examiner = assemble::examiner(engine, scenario, Scope::Varied);
+        for check in node_logs::examine(directory, scenario, &run.without_operations(), settings.budget.time, searched)
+        {
+            examiner = examiner.with(Box::new(check));
+        }
+        rounds::has_new_violation(&examiner.decide_view(&run, &settings), scenario)
+    };
+    // The lines before a cut can excuse those after it.
+    is_violated(searched) && is_violated(&mut LogOffsets::new())
 }
 
 /// Reads all events of a run's history.

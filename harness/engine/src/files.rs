@@ -1,9 +1,14 @@
-//! Bounded reads and whole-file writes.
+//! Bounded reads, whole-file writes, and hashes.
 
+pub(crate) mod binary;
+
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::time::SystemTime;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -61,4 +66,25 @@ pub fn hash(path: &Path) -> io::Result<u128> {
         hasher.update(&buffer[..read]);
     }
     Ok(hasher.digest128())
+}
+
+/// The hash of a regular file. It is cached, because the runs of a hunt and the entries of a suite share their binaries,
+/// which can take as long to read as a run.
+pub(crate) fn cached_hash(path: &Path) -> io::Result<u128> {
+    type FileVersion = (PathBuf, u64, SystemTime);
+    static HASHES: Mutex<BTreeMap<FileVersion, u128>> = Mutex::new(BTreeMap::new());
+    /// A smaller file is cheap to read, and can change within the resolution of its timestamp.
+    const MIN_CACHED_BYTES: u64 = 1 << 16;
+    let metadata = path.metadata()?;
+    if !metadata.is_file() {
+        return Err(io::Error::other("not a regular file"));
+    } else if metadata.len() < MIN_CACHED_BYTES {
+        return hash(path);
+    }
+    let version = (path.to_owned(), metadata.len(), metadata.modified()?);
+    let mut hashes = HASHES.lock().unwrap_or_else(PoisonError::into_inner);
+    match hashes.get(&version) {
+        Some(known) => Ok(*known),
+        None => hash(path).inspect(|hash| _ = hashes.insert(version, *hash)),
+    }
 }

@@ -4,7 +4,6 @@
 //! this machine, so identical files in two checkouts have the same inputs. The [`UsedFiles`] must be the same too, but are
 //! known only once there have been runs.
 
-pub(crate) mod binary;
 mod checkout;
 mod environment;
 mod named;
@@ -13,10 +12,8 @@ mod tests;
 mod used;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use duress_scenario::{Scenario, format_duration};
 use serde::{Deserialize, Serialize};
@@ -24,7 +21,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use self::environment::Environment;
 pub use self::used::{FileRecorder, UsedFiles};
-use crate::{Failure, files, program};
+use crate::files::binary;
+use crate::{Failure, program};
 
 /// The input that is present if a scenario names more files than are hashed.
 const TRUNCATED: &str = "the list of files";
@@ -118,25 +116,4 @@ impl Inputs {
 
 fn hex(hash: u128) -> String {
     format!("{hash:032x}")
-}
-
-/// The hash of a regular file. It is cached, because the runs of a hunt and the entries of a suite share their binaries,
-/// which can take as long to read as a run.
-pub(crate) fn hash_file(path: &Path) -> io::Result<u128> {
-    type FileVersion = (PathBuf, u64, SystemTime);
-    static HASHES: Mutex<BTreeMap<FileVersion, u128>> = Mutex::new(BTreeMap::new());
-    /// A smaller file is cheap to read, and can change within the resolution of its timestamp.
-    const MIN_CACHED_BYTES: u64 = 1 << 16;
-    let metadata = path.metadata()?;
-    if !metadata.is_file() {
-        return Err(io::Error::other("not a regular file"));
-    } else if metadata.len() < MIN_CACHED_BYTES {
-        return files::hash(path);
-    }
-    let version = (path.to_owned(), metadata.len(), metadata.modified()?);
-    let mut hashes = HASHES.lock().unwrap_or_else(PoisonError::into_inner);
-    match hashes.get(&version) {
-        Some(hash) => Ok(*hash),
-        None => files::hash(path).inspect(|hash| _ = hashes.insert(version, *hash)),
-    }
 }

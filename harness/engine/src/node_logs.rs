@@ -1,6 +1,6 @@
 //! The log files of a stored run's nodes and sidecars, and the `log-patterns` and `antithesis` checks over them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -25,6 +25,9 @@ const MAIN: &str = "log";
 const HARNESS: &str = "attendant.log";
 /// How much of the end of each log is loaded for reports, in bytes.
 const TAIL_BYTES: u64 = 16 << 20;
+
+/// A position in each log.
+pub(crate) type LogOffsets = BTreeMap<PathBuf, u64>;
 
 /// One log of a run. The file may be missing.
 pub struct LogFile {
@@ -125,9 +128,15 @@ impl Checker for FileCheck {
 }
 
 /// Checks the logs and the assertions of a run. Each check gets all of `time`, so that a slow linearizability search
-/// cannot hide a crash.
-pub(crate) fn examine(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration) -> Vec<FileCheck> {
-    let logs = search(directory, scenario, run, time)
+/// cannot hide a crash. The search of the logs starts at `offsets`, and advances them.
+pub(crate) fn examine(
+    directory: &RunDir,
+    scenario: &Scenario,
+    run: &Run<'_>,
+    time: Duration,
+    offsets: &mut LogOffsets,
+) -> Vec<FileCheck> {
+    let logs = search(directory, scenario, run, time, offsets)
         .unwrap_or_else(|| Examination::silent(log_patterns::NAME).with(Evidence::new(Obligation::Logs, None)));
     let mut checks = vec![FileCheck::new(log_patterns::NAME, logs.with(output_evidence(run)))];
     checks.extend(assertions(directory, time).map(|all| FileCheck::new(antithesis::NAME, all.examination())));
@@ -183,7 +192,13 @@ pub(crate) fn assertions(directory: &RunDir, time: Duration) -> Option<Assertion
 }
 
 /// Searches all logs of a run within `time`. `None` if the run has none: it was simulated, or no node was started.
-fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration) -> Option<Examination> {
+fn search(
+    directory: &RunDir,
+    scenario: &Scenario,
+    run: &Run<'_>,
+    time: Duration,
+    offsets: &mut LogOffsets,
+) -> Option<Examination> {
     // Every node of a real run has a log by the time that the workload starts, so a missing one was lost.
     let all_started = !directory.is_simulated() && run.phase_start(Phase::Main).is_some();
     let logs = list(directory, scenario.node_names().iter().filter(|_| all_started).map(ToString::to_string));
@@ -202,9 +217,16 @@ fn search(directory: &RunDir, scenario: &Scenario, run: &Run<'_>, time: Duration
     search.locate_faults(duress_core::history::admin::LogPosition::all(run.events));
     search.follow_processes(run);
     for log in &logs {
-        let contents = open(&log.path);
-        let size = contents.as_ref().map_or(0, io::Take::limit);
-        search.search(Log { node: &log.node, name: &log.name(), size, contents });
+        let mut contents = open(&log.path);
+        let end = contents.as_ref().map_or(0, io::Take::limit);
+        let start = offsets.insert(log.path.clone(), end).unwrap_or(0).min(end);
+        if start > 0 {
+            contents = contents.and_then(|mut file| {
+                file.set_limit(end - start);
+                file.get_mut().seek(SeekFrom::Start(start)).map(|_| file)
+            });
+        }
+        search.search_from(start, Log { node: &log.node, name: &log.name(), size: end - start, contents });
     }
     Some(search.examination())
 }

@@ -7,7 +7,8 @@ use duress_checker_api::Run;
 use duress_checker_api::evidence::CausalLink;
 use duress_core::history::exits::{ExcusedExit, StartupLog};
 use duress_core::history::fault_details::StackFrame;
-use duress_core::history::{Host, TypedFact};
+use duress_core::history::observed::SidecarExit;
+use duress_core::history::{EventKind, Host, TypedFact};
 use regex_lite::Regex;
 
 use super::NAME;
@@ -31,6 +32,8 @@ static ASSERTION: LazyLock<Regex> = LazyLock::new(|| regex(r"(?i)assert|check fa
 #[derive(Debug, Default)]
 pub(super) struct Incarnations {
     startups: Vec<StartupLog>,
+    /// The logs whose program has exited at an unknown position. `None` if nothing is known about the processes.
+    with_other_exits: Option<Vec<String>>,
     /// The signatures of the unclear failures after which a program went on to serve.
     handled: Vec<String>,
     /// The logs of the processes whose exit a restart policy has excused.
@@ -46,25 +49,42 @@ fn ends_process(found: &Match<'_>, log: &Range<u64>) -> bool {
     }
     let line = found.context.line;
     let may_survive = found.is_added || (SURVIVABLE.is_match(line) && !FATAL.is_match(line));
-    let is_last = found.record.lines().last().is_some_and(|last| last.end >= log.end);
+    let is_last = found.record.lines().last().is_some_and(|last| found.start + last.end >= log.end);
     !may_survive || is_last || found.severity == Severity::Unclear
 }
 
 impl Incarnations {
     pub(super) fn of(run: &Run<'_>) -> Incarnations {
         let excused = ExcusedExit::all(run.events).into_iter();
+        let crashes = crashes::logged(run);
+        let mut with_other_exits =
+            Vec::from_iter(crashes.iter().filter(|one| one.log.is_empty()).map(|one| one.node.to_string()));
+        for (node, exit) in ExcusedExit::all(run.events).into_iter().filter(|(_, exit)| exit.log.is_none()) {
+            with_other_exits.push(exit.sidecar.map_or_else(|| node.to_string(), |name| format!("{node}/{name}.log")));
+        }
+        let sidecars = run.events.iter().filter_map(|event| match &event.kind {
+            EventKind::Fact(fact) => SidecarExit::from_fact(fact),
+            _ => None,
+        });
+        with_other_exits.extend(sidecars.map(|exit| format!("{}/{}.log", exit.node, exit.name)));
         Incarnations {
+            with_other_exits: Some(with_other_exits),
             startups: StartupLog::all(run.events).into_iter().map(|(_, startup)| startup).collect(),
             handled: Vec::new(),
             restarted: excused.filter_map(|(node, exit)| Some((node.clone(), exit.log?))).collect(),
-            crashes: crashes::logged(run).into_iter().map(|crash| (crash, Vec::new())).collect(),
+            crashes: crashes.into_iter().map(|crash| (crash, Vec::new())).collect(),
         }
     }
 
-    /// Whether the program printed this during its first start, and then served.
+    /// Whether the program has gone on after it printed this: it has served, or has not exited by itself.
     pub(super) fn is_handled(&mut self, log: &str, found: &Match<'_>) -> bool {
         if found.severity != Severity::Unclear {
             return false;
+        }
+        let has_crashed =
+            self.crashes.iter().any(|(crash, _)| crash.node == log && crash.log.contains(&found.offset()));
+        if !has_crashed && self.with_other_exits.as_ref().is_some_and(|logs| logs.iter().all(|other| other != log)) {
+            return true;
         }
         let signature = Site::of(&found.context).signature();
         if self.handled.contains(&signature) {

@@ -101,11 +101,17 @@ impl<'a> Search<'a> {
 
     /// Searches one log from its first byte to its last.
     pub fn search(&mut self, log: Log<'_, impl Read>) {
+        self.search_from(0, log);
+    }
+
+    /// Searches the rest of a log. Its contents start at the byte `start`, and its line numbers count from there.
+    pub fn search_from(&mut self, start: u64, log: Log<'_, impl Read>) {
         let Search { added, ignored, faults, provoked, positions, incarnations, deadline, tally } = self;
         // The logs of sidecars have no recorded positions.
         let causes = Causes::on(log.node, faults, if log.name == log.node { positions } else { &[] });
         let (mut progress, mut failures) = (Progress::default(), 0);
         let found = |found: Match<'_>| {
+            let found = Match { start, ..found };
             let (line, message) = (found.context.line, found.context.message());
             let quoted = || quote(log.name, found.line.number, &format!("{} {message}", line.trim()));
             if ignored.iter().any(|pattern| is_ignored(&found, pattern)) {
@@ -119,7 +125,7 @@ impl<'a> Search<'a> {
             } else if incarnations.is_excused(log.name, &found) {
                 tally.expected.push(|| format!("Expected under the restart policy: {}", quoted()));
             } else if incarnations.is_handled(log.name, &found) {
-                tally.expected.push(|| format!("Handled, because the program went on to serve: {}", quoted()));
+                tally.expected.push(|| format!("Handled, because the program went on: {}", quoted()));
             } else {
                 failures += 1;
                 incarnations.note_failure(log.name, &found);

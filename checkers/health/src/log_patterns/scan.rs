@@ -29,6 +29,8 @@ pub(super) struct Match<'a> {
     pub(super) is_added: bool,
     /// The part of the line's decoded text that matched, and the text around it.
     pub(super) context: Context<'a>,
+    /// The position in the log at which the scan has started.
+    pub(super) start: u64,
 }
 
 impl Match<'_> {
@@ -38,7 +40,7 @@ impl Match<'_> {
 
     /// The position of the line's last byte. A killed incarnation may have written its first ones.
     pub(super) fn offset(&self) -> u64 {
-        self.line.end.saturating_sub(1)
+        self.start + self.line.end.saturating_sub(1)
     }
 }
 
@@ -120,7 +122,7 @@ impl Window<'_> {
             let context = |at: usize| Context::at(&text, start + at, MARGIN, line.is_structured().then_some(start));
             if is_added {
                 let at = added.iter().find_map(|pattern| pattern.find(line.text())).map_or(0, |hit| hit.start());
-                found(Match { record, line, severity: Severity::Defect, is_added, context: context(at) });
+                found(Match { record, line, severity: Severity::Defect, is_added, context: context(at), start: 0 });
                 continue;
             }
             for hit in LITERALS.find_overlapping_iter(line.text()) {
@@ -128,7 +130,7 @@ impl Window<'_> {
                 let context = context(hit.start());
                 if SIGNATURES[hit.pattern().as_usize()].severity(&context).is_some() {
                     // The worst of all signatures, because `panic: runtime error:` is more than a `panic:`.
-                    found(Match { record, line, severity: worst(&context), is_added, context });
+                    found(Match { record, line, severity: worst(&context), is_added, context, start: 0 });
                     break;
                 }
             }

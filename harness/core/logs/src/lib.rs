@@ -4,6 +4,7 @@
 //! - A [`Line`] has no terminal escapes, and decodes itself if it is JSON or logfmt.
 //! - [`Records`] joins the lines of a stack trace into one [`Record`].
 //! - [`one_line`] quotes a program's text in a message.
+//! - [`has_no_tests`] recognizes a test runner that has found nothing to run.
 //! - [`buffering`] deals with output that a program holds back.
 //! - [`assertions`] names the files to which Antithesis SDKs write.
 
@@ -15,6 +16,7 @@ mod quote;
 mod record;
 mod splitter;
 mod structured;
+mod test_runners;
 mod trace;
 
 pub use escapes::without_escapes;
@@ -22,4 +24,5 @@ pub use line::Line;
 pub use quote::one_line;
 pub use record::{Record, Records};
 pub use splitter::{MAX_LINE_BYTES, Splitter, lines};
+pub use test_runners::has_no_tests;
 pub use trace::{PYTHON_TRACEBACK, TraceTracker};

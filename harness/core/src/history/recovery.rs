@@ -18,6 +18,9 @@ pub struct UnprovenOperation {
     pub waited_ms: u64,
     /// The error of the last attempt.
     pub error: Option<SmolStr>,
+    /// If it works through some nodes, their number, and the number of those that had served it side by side.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<(usize, usize)>,
 }
 
 impl TypedFact for UnprovenOperation {

@@ -141,6 +141,7 @@ pub fn simulate(
         has_threads: profile.has_threads,
         shared_instructions: has_profile.then(|| profile.instructions.into_values().collect()),
         side_effect: side_effect.get().cloned(),
+        refusals: report.refusals,
         ..SimulationRecord::default()
     };
     let mut status = ExitStatus::default();

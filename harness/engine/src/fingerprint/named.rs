@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::checkout::{Checkout, files_below};
 use super::environment::Environment;
-use super::hash_file;
+use crate::files::cached_hash;
 use crate::project::Named;
 
 const HERE: &str = "{here}";
@@ -49,12 +49,12 @@ pub(super) fn named_by(yaml: &str, directory: Option<PathBuf>, environment: &Env
         let contains_scenario = named.directories.iter().any(|own| own.starts_with(path));
         if path.is_dir() && named.relative.contains(path) && !contains_scenario {
             inputs.add_directory(name, path, &checkout);
-        } else if let Ok(hash) = hash_file(path) {
+        } else if let Ok(hash) = cached_hash(path) {
             inputs.hashes.insert(name, hash);
         }
     }
     for word in command_words(&scenario) {
-        if let Some(hash) = environment.program(word).and_then(|program| hash_file(&program).ok()) {
+        if let Some(hash) = environment.program(word).and_then(|program| cached_hash(&program).ok()) {
             inputs.hashes.insert(format!("the program {word}"), hash);
         }
     }
@@ -78,7 +78,7 @@ impl NamedInputs {
         }
         let mut hasher = Xxh3::new();
         for file in &files {
-            hasher.update(format!("{:?} {:?}\n", file.strip_prefix(directory), hash_file(file).ok()).as_bytes());
+            hasher.update(format!("{:?} {:?}\n", file.strip_prefix(directory), cached_hash(file).ok()).as_bytes());
         }
         self.hashes.insert(name, hasher.digest128());
     }

@@ -10,7 +10,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::checkout::Checkout;
 use super::environment::Environment;
-use super::{hash_file, hex};
+use super::hex;
+use crate::files::cached_hash;
 use crate::program_sim::{LISTINGS_FILE, LOOKUPS_FILE, READS_FILE};
 use crate::project::Named;
 use crate::versioned::Versioned;
@@ -230,7 +231,7 @@ impl Recording {
             let names: BTreeSet<_> = inputs.map(|entry| entry.file_name()).collect();
             return hex(xxh3_128(format!("{names:?}").as_bytes()));
         }
-        let Ok(hash) = hash_file(&path) else { return ABSENT.into() };
+        let Ok(hash) = cached_hash(&path) else { return ABSENT.into() };
         // Reading a variable makes no system call, so every variable that the project's code names counts as read.
         let is_source = name.is_relative() && length(&path) <= MAX_SOURCE_BYTES;
         let Some(text) = is_source.then(|| std::fs::read_to_string(&path).ok()).flatten() else { return hex(hash) };

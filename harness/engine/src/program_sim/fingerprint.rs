@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::outline::Outline;
 use super::progress::ISOLATED;
 use super::variables::{self, caller_variables, is_base_variable, is_withheld};
-use crate::fingerprint::{binary, hash_file};
+use crate::files::{binary, cached_hash};
 use crate::project::is_dependency_directory;
 use crate::{Failure, RunDir, files, program};
 
@@ -188,7 +188,7 @@ impl RunFingerprint {
 
     /// Whether the run has read a file with the same contents as this one.
     pub fn has_read(&self, file: &Path) -> bool {
-        let hash = hash_file(file).map(|hash| format!("{hash:032x}"));
+        let hash = cached_hash(file).map(|hash| format!("{hash:032x}"));
         hash.is_ok_and(|hash| self.files.iter().any(|file| file.xxh3 == hash))
     }
 
@@ -242,7 +242,7 @@ fn hash_files(files: &BTreeMap<String, PathBuf>) -> Vec<HashedFile> {
         } else if source.is_dir() {
             hash_listing(source)
         } else {
-            hash_file(source)
+            cached_hash(source)
         };
         // Files that the run itself created may be gone. They are not inputs.
         let Ok(hash) = hash else { continue };

@@ -66,6 +66,11 @@ pub(crate) fn early_end(directory: &RunDir) -> Option<Examination> {
     let summary = match record(directory) {
         Some(SimulationRecord { aborted: Some(reason), .. }) => format!("The simulation could not continue: {reason}"),
         Some(SimulationRecord { stopped: true, .. }) => "The simulation was stopped by --until".into(),
+        Some(SimulationRecord { refusals, .. }) if !refusals.needed.is_empty() => format!(
+            "The programs need a call that the simulator does not support: {}. No simulated run has passed without it, \
+             and a native run does not fail like this; use `--backend local`",
+            Vec::from_iter(refusals.needed).join(", ")
+        ),
         None if executed(directory) => format!("The simulation did not finish: {RECORD_FILE} is missing or unreadable"),
         _ => return None,
     };

@@ -14,9 +14,11 @@ use duress_deploy_api::{Backend, SandboxHandle};
 use duress_health::maelstrom::has_uninitialized_node;
 use duress_scenario::Scenario;
 
+use super::control::Subject;
 use super::isolation::{self, Confirmation, FirstResult, Repetition};
 use super::prepared::{Prepared, PreparedDisks};
 use super::view::StoredView;
+use super::{refusals, workers};
 use crate::assemble::Scope;
 use crate::fingerprint::FileRecorder;
 use crate::program_sim::{self, RunFingerprint, SimulationOptions};
@@ -107,6 +109,13 @@ impl Execution {
     }
 }
 
+fn is_interrupted(execution: &Result<Execution, Failure>) -> bool {
+    match execution.as_ref().and_then(|execution| execution.checked.as_ref()) {
+        Ok(checked) => checked.interrupted,
+        Err(failure) => matches!(failure, Failure::Interrupted(_)),
+    }
+}
+
 /// The controller's exit status, and the stop requests of its run.
 type Ended = (ExitStatus, Arc<StopRequests>);
 
@@ -126,13 +135,42 @@ impl Launch<'_> {
         }
     }
 
-    fn check(&self, (mut status, stops): Ended, confirmation: Confirmation) -> Result<Execution, Failure> {
+    /// Checks a run, and checks it again if control runs have added to its evidence.
+    fn check(&self, ended: Ended, confirmation: Confirmation) -> Result<Execution, Failure> {
+        let execution = self.examine(ended.clone(), confirmation);
+        if is_interrupted(&execution) {
+            return execution;
+        }
+        let execute = |backend: &dyn Backend, directory: &RunDir, scenario: &Scenario, scope: Scope| {
+            let options = LaunchOptions { scope, ..LaunchOptions::QUIET };
+            let control = Launch { backend, directory, scenario, options, ..*self };
+            let ended = control.run_controller(directory);
+            let execution = ended.and_then(|ended| control.examine(ended, Confirmation::Confirmed));
+            if is_interrupted(&execution) {
+                return Err(Failure::Interrupted("a control run was interrupted, so the run has no verdict".into()));
+            }
+            Ok(execution.and_then(Execution::into_results).ok())
+        };
+        let &Launch { engine, backend, directory, scenario, .. } = self;
+        let subject = Subject { engine, backend, directory, scenario, execute: &execute };
+        let complete = execution.as_ref().ok().filter(|execution| execution.failure.is_none());
+        let checked = complete.and_then(|execution| execution.checked.as_ref().ok());
+        let mut has_evidence = refusals::blame(&subject, checked.map(|checked| checked.results.verdict))?;
+        // Another violation usually has the same cause. No run is comparable to that of a long-running cluster.
+        let needs_control = !has_evidence && self.options.control_socket.is_none();
+        if let Some(checked) = checked.filter(|checked| needs_control && checked.results.verdict != Verdict::Invalid) {
+            has_evidence = workers::blame(&subject, checked)?;
+        }
+        if has_evidence { self.examine(ended, confirmation) } else { execution }
+    }
+
+    fn examine(&self, (mut status, stops): Ended, confirmation: Confirmation) -> Result<Execution, Failure> {
         let &Launch { engine, directory, scenario, options, .. } = self;
         if let Some(record) = program_sim::record(directory) {
             duress_real_run::recover_history(&directory.history())
                 .map_err(|e| Failure::infrastructure("cannot complete the history", e))?;
             RunFingerprint::store(directory, &record, self.surroundings)?;
-            if record.aborted.is_some() || record.stopped {
+            if record.aborted.is_some() || record.stopped || !record.refusals.needed.is_empty() {
                 // The supervisor ended the controller, and the results will give the reason.
                 status = ExitStatus::default();
                 // `duress check` recognizes a run by its history.

@@ -1,18 +1,20 @@
 //! Translates a scenario into the plan, target and generator of a real run.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::{HostImage, Placement};
 use duress_hunt::Case;
-use duress_real_run::{RoundCheck, RunPlan, Target};
+use duress_real_run::{Redelivery, RoundCheck, RunPlan, Target};
 use duress_scenario::Scenario;
+use duress_standard_workloads::jobs;
 use duress_workload_api::Generator;
 
 use super::external_target::ExternalTarget;
 use super::machine_target::MachineTarget;
+use super::pool::lock;
 use crate::assemble::{generator, policy};
 use crate::check::has_violation;
 use crate::{Engine, Failure, RunDir};
@@ -59,6 +61,7 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         directory: directory.to_path_buf(),
         ready_timeout: scenario.target.facts().ready,
         settle: scenario.target.facts().settle,
+        redelivery: redelivery(scenario),
         write_tracker: crate::assemble::write_tracker(scenario),
         sabotage: sabotage(),
         online_checker: None,
@@ -75,11 +78,22 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
     Ok(RunInputs { plan, target, generator })
 }
 
+fn redelivery(scenario: &Scenario) -> Option<Redelivery> {
+    let options = scenario.workload.parts().into_iter().find(|part| part.kind() == jobs::NAME)?.options;
+    // An empty list of pending jobs shows that none will run again.
+    let may_repeat = options.choice("guarantee") != "at-least-once" && !options.flag(jobs::PENDING);
+    Some(if may_repeat { Redelivery::MayRepeat } else { Redelivery::Allowed })
+}
+
 /// Runs the scenario's checkers on a run that is in progress. Checker programs wait for its end.
 fn round_check(engine: &Engine, scenario: &Scenario, directory: &Path) -> RoundCheck {
     let (engine, mut scenario, directory) = (engine.clone(), scenario.clone(), directory.to_owned());
     scenario.checkers.iter_mut().for_each(|checkers| checkers.retain(|checker| !checker.is_program()));
-    Arc::new(move || RunDir::open(&directory).is_ok_and(|directory| has_violation(&engine, &directory, &scenario)))
+    let searched = Mutex::default();
+    Arc::new(move || {
+        let directory = RunDir::open(&directory);
+        directory.is_ok_and(|directory| has_violation(&engine, &directory, &scenario, &mut lock(&searched)))
+    })
 }
 
 /// The fault kinds that are recorded but not injected. Tests use this to show that verification detects it.

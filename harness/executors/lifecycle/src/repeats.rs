@@ -48,6 +48,8 @@ pub struct Repeats {
     backlog: Option<(u64, u64)>,
     /// When the backlog last reached a new low.
     progressed: Duration,
+    /// The rounds go on at least until then.
+    earliest_end: Duration,
     has_stale_reads: bool,
     /// Whether the rounds have reached their bound while they made progress.
     is_draining: bool,
@@ -57,6 +59,11 @@ impl Repeats {
     /// The schedule for final reads that begin at `now`.
     pub fn new(now: Duration) -> Repeats {
         Repeats { began: now, round_began: now, progressed: now, ..Repeats::default() }
+    }
+
+    /// The schedule that waits at least until `end` for the missing writes.
+    pub fn lasting_until(self, end: Duration) -> Repeats {
+        Repeats { earliest_end: end, ..self }
     }
 
     /// Whether the last reads have shown all acknowledged writes.
@@ -88,11 +95,11 @@ impl Repeats {
         if backlog < *least {
             (*least, self.progressed) = (backlog, now);
         }
-        let deadline = self.progressed + config.recovery;
+        let deadline = (self.progressed + config.recovery).max(self.earliest_end);
         if self.round_began >= deadline {
             return None;
         }
-        if self.round_began >= self.began + config.recovery * MAX_RECOVERIES {
+        if self.round_began >= self.began.max(self.earliest_end) + config.recovery * MAX_RECOVERIES {
             self.is_draining = true;
             return None;
         }

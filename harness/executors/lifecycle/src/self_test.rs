@@ -1,11 +1,12 @@
 //! The closing self-test: after the final reads, each kind of operation that has worked must work again.
 //!
 //! A probe shows only that a node answers. So the workload goes on, one operation at a time, until every kind has
-//! succeeded, every lock has been granted, and a fresh update has been read back.
+//! succeeded through as many nodes as before, every lock has been granted, and a fresh update has been read back.
 //!
 //! The test follows the final reads, so that it cannot overwrite the evidence of a loss. Its operations are not part of
 //! the history, because checkers take the final reads for the end. Only its result is recorded.
 
+mod breadth;
 mod effects;
 mod fresh;
 mod working;
@@ -225,8 +226,13 @@ impl ClosingTest {
         }
         let must_wait = match (self.current, slot) {
             (Some(current), Some(slot)) => {
-                if self.working.attempted(slot, completion, invoked, self.limits) == Some(current) {
+                if self.working.attempted((slot, session.home), completion, invoked, self.limits) == Some(current) {
                     self.draws = 0;
+                }
+                let kind = &self.working.kinds[current];
+                let node = kind.next_node(self.session.home, self.limits.nodes);
+                if kind.is_open() && node != self.session.home {
+                    self.session.assign(node);
                 }
                 // After the deadline, only a lease is worth waiting for.
                 let is_in_time = invoked <= self.limits.began + self.limits.recovery;

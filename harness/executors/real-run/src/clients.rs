@@ -231,6 +231,7 @@ pub(crate) async fn run_slot(
                 let (completion, fields) = clients.perform_with_fields(&mut session, op).await;
                 clients.cluster.scheduler.operation();
                 clients.working.lock().record(slot, &session, &completion);
+                clients.working.lock().record_node(slot, &session, &completion);
                 let mut generator = generator.lock();
                 if let Some(fields) = &fields {
                     generator.reply_fields(caller, fields);

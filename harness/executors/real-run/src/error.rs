@@ -162,6 +162,11 @@ impl LogTail {
         LogTail(read().unwrap_or_default())
     }
 
+    /// Whether this is the whole output of a test runner that has run no test.
+    pub(crate) fn has_no_tests(&self) -> bool {
+        (self.0.len() as u64) < MAX_TAIL_BYTES / 2 && duress_logs::has_no_tests(&self.0)
+    }
+
     /// The start of the last line that is not blank.
     pub(crate) fn last_line(&self) -> Option<String> {
         let line = self.0.lines().map(str::trim).rfind(|line| !line.is_empty())?;

@@ -44,8 +44,8 @@ pub use control::{ControlChannel, ControlRequest, FaultEvidence, FaultStatus, Li
 pub use duress_core::plugin::admin::{MembershipPlan, NodeState};
 pub use error::RunError;
 pub use plan::{
-    CommandPlan, CommandSource, RealRunSummary, RegisterTest, RoundCheck, RunPlan, SelfTest, StopSignal, TestCommand,
-    UpdateTest,
+    CommandPlan, CommandSource, RealRunSummary, Redelivery, RegisterTest, RoundCheck, RunPlan, SelfTest, StopSignal,
+    TestCommand, UpdateTest,
 };
 pub use preparation::prepare_nodes;
 pub use progress::{NOTICES, Progress, Snapshot};

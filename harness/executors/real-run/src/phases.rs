@@ -22,7 +22,7 @@ use crate::main_phase::MainPhase;
 use crate::nemesis::Nemesis;
 use crate::probes::RequiredReplies::{All, Any};
 use crate::probes::wait_until_serving;
-use crate::read_back::{read_back, wait_for_replicas};
+use crate::read_back::{read_back, wait_for_redelivery, wait_for_replicas};
 use crate::self_test::closing;
 use crate::tasks;
 use crate::{CommandPlan, ControlChannel, Progress, RealRunSummary, RunError, RunPlan, StopSignal};
@@ -274,7 +274,8 @@ impl Driver<'_> {
             Task::ReadBack => {
                 let reads = async {
                     let (clients, generator, config) = (&self.clients, &self.generator, &self.plan.config);
-                    let is_current = read_back(&self.lifecycle, self.began, clients, generator, config).await;
+                    let late = wait_for_redelivery(self.plan, &self.cluster, is_simulated(self.backend)).await;
+                    let is_current = read_back(&self.lifecycle, self.began, late, clients, generator, config).await;
                     if let Some(commands) = &self.commands {
                         tasks::boxed(commands.repeat_fallible_drivers(config.recovery)).await;
                         tasks::boxed(commands.finish()).await;

@@ -47,6 +47,8 @@ pub struct RunPlan {
     pub ready_timeout: Duration,
     /// The pause between all nodes responding and the final reads.
     pub settle: Duration,
+    /// Present if the workload submits jobs, which a queue may deliver again after a fault.
+    pub redelivery: Option<Redelivery>,
     /// Chooses the final reads to repeat. Without it, none is repeated.
     pub write_tracker: Option<TrackerFactory>,
     /// Fault kinds that are recorded but not injected, to test that such a run fails verification.
@@ -62,6 +64,15 @@ pub struct RunPlan {
     pub placement: Placement,
     /// The containers of the nodes that need one.
     pub containers: Vec<ContainerSpec>,
+}
+
+/// The meaning of a job that is delivered again long after a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Redelivery {
+    /// The job is late, and not lost.
+    Allowed,
+    /// The job may also have run before, which is a violation.
+    MayRepeat,
 }
 
 impl RunPlan {

@@ -10,17 +10,33 @@ use duress_lifecycle::{
 use duress_scheduler::RunConfig;
 use duress_workload_api::FinalOp;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::RunPlan;
 use crate::clients::{Clients, SharedGenerator};
 use crate::cluster::Cluster;
+use crate::{Redelivery, RunPlan};
+
+/// Covers the default times of SQS, NATS, Pub/Sub, Service Bus, beanstalkd and BullMQ, which are at most a minute.
+const REDELIVERY_TIME: Duration = Duration::from_secs(120);
+
+/// Waits for the jobs that a queue may deliver a second time. Returns the time until which a missing job is only late.
+pub(crate) async fn wait_for_redelivery(plan: &RunPlan, cluster: &Cluster, is_simulated: bool) -> Instant {
+    let Some(redelivery) = plan.redelivery.filter(|_| cluster.was_disturbed()) else { return Instant::now() };
+    let end = Instant::now() + REDELIVERY_TIME;
+    // Every run would pay for this wait, so it needs virtual time.
+    if redelivery == Redelivery::MayRepeat && is_simulated {
+        sleep_until(end).await;
+    }
+    end
+}
 
 /// Reads the keys that were written manually, performs the workload's final operations, and repeats the reads that
-/// miss acknowledged writes. `origin` is the lifecycle's time zero. Returns whether the last reads missed none.
+/// miss acknowledged writes. `origin` is the lifecycle's time zero. No write counts as lost before `earliest_end`. Returns whether the
+/// last reads missed none.
 pub(crate) async fn read_back(
     lifecycle: &Lifecycle<'_>,
     origin: Instant,
+    earliest_end: Instant,
     clients: &Arc<Clients>,
     generator: &SharedGenerator,
     config: &RunConfig,
@@ -39,7 +55,7 @@ pub(crate) async fn read_back(
     let began = origin.elapsed();
     let (is_served, waited) = perform_when_served(operations.collect(), config.recovery, perform).await;
     let Some(tracker) = &clients.write_tracker else { return is_served };
-    let mut repeats = Repeats::new(began + waited);
+    let mut repeats = Repeats::new(began + waited).lasting_until(earliest_end.duration_since(origin));
     loop {
         let Some((pause, reads)) = repeats.next_round(&**tracker.lock(), config, origin.elapsed()) else { break };
         sleep(pause).await;

@@ -146,3 +146,21 @@ fn a_node_is_not_blamed_for_dying_of_a_refused_call() {
     let crashed = workspace.json(&format!("{run}=tries-uring"), 1);
     assert_verdict(&crashed["results"], "node-ends", "invalid");
 }
+
+#[requires("x86_64", "userns", "ptrace", "cc")]
+#[test]
+fn a_test_that_only_probes_for_a_feature_gets_its_own_verdict() {
+    let workspace = Workspace::new();
+    let source = "#include <errno.h>
+        #include <sys/socket.h>
+        #include <unistd.h>
+        int main(int count, char **arguments) {
+            socket(AF_INET, SOCK_STREAM, 262 /* MPTCP */);
+            return count > 1 || syscall(999) != -1 || errno != ENOSYS;
+        }";
+    workspace.write("probe.c", source);
+    tool(&workspace, "cc", &["-o", "probe", "probe.c"]);
+    workspace.text("run --backend sim --no-report -- ./probe", 0);
+    workspace.text("run --backend sim --no-report -- ./probe fail", 1);
+    workspace.text("check duress-runs/test/latest", 1);
+}

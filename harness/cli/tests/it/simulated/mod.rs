@@ -40,3 +40,4 @@ mod single_tests;
 mod stacks;
 mod storage;
 mod templates;
+mod verdicts;

@@ -162,14 +162,10 @@ fn without_tests_every_service_must_become_healthy_again() {
 
 #[requires("userns", "redis-server")]
 #[test]
-fn a_worker_that_gives_up_is_a_finding_if_it_has_a_health_check_and_is_listed_otherwise() {
+fn a_worker_with_a_health_check_that_gives_up_is_one_finding() {
     let worker = "while r ping; do sleep 0.2; done";
     let checked = json!({"depends_on": ["main-db"], "healthcheck": {"test": "sleep 0"}});
     assert_eq!(run(&project(&[("worker", worker, checked)]), "", 1).1, ["health of worker"]);
-    let unchecked = project(&[("worker", worker, after_db())]);
-    run(&unchecked, "", 0);
-    let results = stored_results(&unchecked.latest("compose")).to_string();
-    assert!(results.contains("worker1 exited with status 0 and counts as a finished job"), "{results}");
 }
 
 #[requires("userns", "redis-server")]
@@ -226,4 +222,25 @@ fn tests_need_a_project_that_has_them() {
         assert!(output.contains(message), "{arguments}: {output}");
     }
     workspace.text("run --backend sim --no-report -- s.yaml", 0);
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn tests_must_pass_several_times_in_a_row_after_healing() {
+    // Only a restart empties the database, after which every second execution fails.
+    let script = "if r get seeded | grep 1; then exit 0; fi; [ $(($(r incr calls) % 2)) = 0 ]";
+    let workspace = project(&[("seed", "r set seeded 1", after_db()), ("tests", script, in_profile())]);
+    let (output, signatures) = run(&workspace, "--test tests", 1);
+    assert_eq!(signatures, ["tests"], "{output}");
+}
+
+#[requires("userns", "redis-server")]
+#[test]
+fn only_a_service_that_also_exits_without_faults_is_a_finished_job() {
+    let worker = project(&[("worker", "while r blpop jobs 1; do sleep 0.1; done", after_db())]);
+    assert_eq!(run(&worker, "", 1).1, ["worker stops"]);
+    worker.text("check duress-runs/compose/latest", 1);
+    // The workload begins after 10 s, and the kill a second later.
+    let job = project(&[("job", "sleep 11.7", after_db())]);
+    assert!(run(&job, "", 0).0.contains("finished job"));
 }

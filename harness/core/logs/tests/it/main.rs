@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_logs::buffering::BlockDetector;
-use duress_logs::{Line, MAX_LINE_BYTES, Records, Splitter, lines, one_line};
+use duress_logs::{Line, MAX_LINE_BYTES, Records, Splitter, has_no_tests, lines, one_line};
 use proptest::prelude::*;
 
 #[test]
@@ -104,5 +104,22 @@ proptest! {
     fn a_message_survives_json_encoding(message in r"[^\x1b\x0f]{0,30}[a-z]") {
         let line = Line::new(serde_json::json!({"msg": message, "n": [{}, null]}).to_string());
         prop_assert_eq!(line.message(), Some(&*message));
+    }
+}
+
+#[test]
+fn one_test_among_empty_packages_counts() {
+    for (output, is_empty) in [
+        ("running 0 tests\n\ntest result: ok. 0 passed; 0 failed; 2 filtered out", true),
+        ("running 1 test\ntest result: ok. 1 passed\nrunning 0 tests", false),
+        ("testing: warning: no tests to run\nPASS", true),
+        ("ok  \tshop/a\t0.1s [no tests to run]\nok  \tshop/b\t0.2s", false),
+        ("?   \tshop/a\t[no test files]\nFAIL\tshop/b\t0.2s", false),
+        ("=== 3 deselected in 0.01s ===", true),
+        ("=== 1 failed, 3 deselected in 0.01s ===", false),
+        ("Ran 0 tests in 0.000s\n\nOK", true),
+        ("", false),
+    ] {
+        assert_eq!(has_no_tests(output), is_empty, "{output}");
     }
 }

@@ -96,6 +96,7 @@ impl FreshUpdates {
             return Progress::Missed;
         }
         Progress::Ended(Some(UnprovenOperation {
+            nodes: None,
             function: self.updates[0].0.name().into(),
             symptom: Symptom::NoEffect,
             attempts: self.updates.len(),

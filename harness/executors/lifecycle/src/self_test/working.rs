@@ -1,6 +1,6 @@
 //! The kinds of operation that have worked in a run, and their attempts in the closing self-test.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use duress_checker_api::{LockOp, recovery, stored_keys};
 use duress_core::history::recovery::{Symptom, UnprovenOperation};
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 
+use super::breadth::Breadth;
 use super::fresh::FreshUpdates;
 use super::{Request, TestedWorkload};
 use crate::Session;
@@ -44,6 +45,9 @@ pub(super) struct Kind {
     late_failures: usize,
     /// Whether it has been answered since the workload resumed after a round. `None` if it has not been attempted.
     is_resumed: Option<bool>,
+    breadth: Breadth,
+    /// The nodes through which it has worked in the test.
+    served_by: BTreeSet<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -76,14 +80,35 @@ pub(super) fn is_answered(Completion { op, outcome, error, .. }: &Completion) ->
 
 impl Kind {
     fn new(workload: usize, sample: Op, slot: usize, node: usize) -> Kind {
-        Kind { workload, sample, slot, node, state: State::Open, failures: 0, late_failures: 0, is_resumed: None }
+        Kind {
+            workload,
+            sample,
+            slot,
+            node,
+            state: State::Open,
+            failures: 0,
+            late_failures: 0,
+            is_resumed: None,
+            breadth: Breadth::default(),
+            served_by: BTreeSet::new(),
+        }
     }
 
     pub(super) fn is_open(&self) -> bool {
         self.state == State::Open
     }
 
+    /// The first node from `node` on through which it has yet to work.
+    pub(super) fn next_node(&self, node: usize, nodes: usize) -> usize {
+        (node..node + nodes).map(|node| node % nodes).find(|node| !self.served_by.contains(node)).unwrap_or(node)
+    }
+
     pub(super) fn give_up(&mut self) {
+        // The generator has run out of such operations, but they do work.
+        if !self.served_by.is_empty() {
+            self.state = State::Works;
+            return;
+        }
         self.end(Symptom::Untested, Duration::ZERO, None);
     }
 
@@ -95,6 +120,7 @@ impl Kind {
             attempts: self.failures,
             waited_ms: waited.as_millis() as u64,
             error: last.and_then(|last| last.error.clone()),
+            nodes: (!self.served_by.is_empty()).then(|| (self.served_by.len(), self.breadth.nodes())),
         });
     }
 
@@ -158,6 +184,16 @@ impl WorkingOperations {
         match self.find(workload, &completion.op) {
             Some(index) => (self.kinds[index].slot, self.kinds[index].node) = (slot, session.contact),
             None => self.kinds.push(Kind::new(workload, completion.op.clone(), slot, session.contact)),
+        }
+    }
+
+    /// Notes through which node the operation of [`record`](Self::record) went. The test then requires each kind to work
+    /// through as many nodes as have served it side by side.
+    pub fn record_node(&mut self, slot: usize, session: &Session, completion: &Completion) {
+        let Some(workload) = self.workload_of(slot) else { return };
+        let TestedWorkload { lease: None, is_refusal_an_outage: true, .. } = self.workloads[workload] else { return };
+        if let Some(index) = self.find(workload, &completion.op) {
+            self.kinds[index].breadth.record(session.home, is_answered(completion));
         }
     }
 
@@ -260,7 +296,7 @@ impl WorkingOperations {
     /// attempts that began after the deadline have, so a target that recovers within its limit is never blamed.
     pub(super) fn attempted(
         &mut self,
-        slot: usize,
+        (slot, node): (usize, usize),
         completion: &Completion,
         invoked: Duration,
         limits: Limits,
@@ -270,7 +306,10 @@ impl WorkingOperations {
         let (kind, TestedWorkload { is_refusal_an_outage, lease, .. }) =
             (&mut self.kinds[index], &self.workloads[workload]);
         if is_answered(completion) {
-            kind.state = State::Works;
+            kind.served_by.insert(node);
+            if kind.served_by.len() >= kind.breadth.nodes().min(limits.nodes) {
+                kind.state = State::Works;
+            }
             return Some(index);
         }
         let waited = invoked.saturating_sub(limits.began);

@@ -7,7 +7,7 @@ mod coverage;
 mod profile;
 mod timeline;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -194,6 +194,26 @@ pub struct SimulationRecord {
     /// in "uses the network".
     #[serde(skip_serializing_if = "Option::is_none")]
     pub side_effect: Option<String>,
+    /// The calls that have failed because the simulator lacks a feature.
+    #[serde(skip_serializing_if = "Refusals::is_empty")]
+    pub refusals: Refusals,
+}
+
+/// The names of refused calls, such as `io_uring_setup`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Refusals {
+    pub all: BTreeSet<String>,
+    /// Those after which a node or a test has failed, at any later time.
+    pub before_failure: BTreeSet<String>,
+    /// Those of the latter without which the programs cannot pass. The engine finds them by control runs.
+    pub needed: BTreeSet<String>,
+}
+
+impl Refusals {
+    fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
 }
 
 /// Describes the event that has sprung a trap, in terms that survive a rebuild of the program.

@@ -83,4 +83,6 @@ pub struct Report {
     pub direct_disk_calls: u64,
     /// The virtual time at the end.
     pub virtual_time: Nanos,
+    /// The calls that have failed because the simulator lacks a feature.
+    pub refusals: duress_program_sim_api::Refusals,
 }

@@ -45,6 +45,11 @@ const UNIFIED: &str = "\
     quotactl_fd landlock_create_ruleset landlock_add_rule landlock_restrict_self memfd_secret process_mrelease \
     futex_waitv set_mempolicy_home_node";
 
+/// Whether programs may rely on a call. Those that use a later one expect `ENOSYS` from older kernels.
+pub(crate) fn is_in_every_kernel(number: i64) -> bool {
+    (number as usize) < ORIGINAL.split(' ').count()
+}
+
 /// The name of a system call, or `syscall_N` for an unknown number.
 pub fn syscall_name(number: i64) -> String {
     let name = match number as usize {

@@ -10,7 +10,7 @@ use duress_program_sim_api::{Abort, AbortCause};
 use crate::context::run::Stop;
 use crate::context::{Event, calls};
 use crate::filter::Rules;
-use crate::names::CONTROL_CALL;
+use crate::names::{CONTROL_CALL, is_in_every_kernel};
 use crate::subsystem::Builtin;
 use crate::{
     Call, Config, Context, End, Errno, Nanos, Outcome, Pause, Pid, Report, Subsystem, Tid, Wait, control, launch,
@@ -63,6 +63,7 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
         direct_messages: cx.kernel.messages.delivered,
         direct_disk_calls: cx.kernel.storage.direct_calls,
         virtual_time: cx.now(),
+        refusals: cx.take_refusals(),
     })
 }
 
@@ -310,7 +311,12 @@ impl Supervisor {
             self.cx.kernel.disturb();
             return (outcome, None);
         }
-        let Some(handlers) = self.rules.handlers(call.number) else { return (Ok(self.cx.unsupported(call, "")), None) };
+        let Some(handlers) = self.rules.handlers(call.number) else {
+            if is_in_every_kernel(call.number) {
+                return (Ok(self.cx.unsupported(call, "")), None);
+            }
+            return (Err(self.cx.refuse(call, "", libc::ENOSYS)), None);
+        };
         self.cx.prepare_descriptors(call);
         self.cx.has_executed = false;
         let mut decisions = handlers.map(|index| (self.subsystems[index].syscall(&mut self.cx, call), Some(index)));

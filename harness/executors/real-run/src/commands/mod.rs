@@ -88,6 +88,16 @@ impl Commands {
         Ok(commands)
     }
 
+    /// Fails if the latest execution has run no test, as when its filter has a typo.
+    fn require_tests(&self, record: &CommandRecord) -> Result<(), RunError> {
+        let log = self.cluster.directory.join(log_name(&record.host, self.results.lock().executions));
+        let output = LogTail::read(&log);
+        if !matches!(record.status, CommandStatus::Succeeded | CommandStatus::Failed) || !output.has_no_tests() {
+            return Ok(());
+        }
+        Err(RunError::Commands(format!("the command has run no test, so check its filter and its directory:{output}")))
+    }
+
     fn of_kind(&self, is_wanted: impl Fn(CommandKind) -> bool) -> Vec<usize> {
         (0..self.all.len()).filter(|command| is_wanted(self.all[*command].kind)).collect()
     }

@@ -21,6 +21,9 @@ const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_SLOWDOWN: u32 = 5;
 /// The parts of their duration after which a trial kills the tests.
 const INTERRUPTIONS: [f64; 4] = [0.25, 0.5, 0.75, 0.9];
+/// After faults, repeatable tests must pass this many times in a row, because each execution may meet only one replica or one
+/// slot of a pool. The larger number applies once they have failed again after passing.
+const STREAKS: [u32; 2] = [4, 8];
 const SHOWN_LINES: usize = 40;
 
 impl Commands {
@@ -29,6 +32,7 @@ impl Commands {
         for command in self.of_kind(|kind| kind == CommandKind::First) {
             let first_execution = self.results.lock().executions + 1;
             let record = self.attempt_until_passed(command).await;
+            self.require_tests(&record)?;
             // After a fault in the start-up, the final commands decide.
             if record.status != CommandStatus::Succeeded && !self.cluster.was_disturbed() {
                 return Err(self.setup_error(&record, first_execution));
@@ -120,21 +124,40 @@ impl Commands {
         Some(usual * MAX_SLOWDOWN + self.cluster.scaled(self.cluster.recovery))
     }
 
+    /// Whether this is the final execution of tests that have also run under a fault.
+    fn needs_streak(&self, command: usize) -> bool {
+        let own = &self.all[command];
+        let has_met_faults = self.all.iter().any(|other| other.kind.meets_faults() && other.step == own.step);
+        own.kind.is_final() && has_met_faults && self.cluster.was_disturbed()
+    }
+
     /// Returns the last attempt. Unless that has passed or has no result, it began after `limits.recovery`.
     async fn attempt_until_passed(&self, command: usize) -> CommandRecord {
         let own = &self.all[command];
         let hangs_after = self.time_limit_of_tests().filter(|_| own.step == self.all[0].step);
-        let (began, mut attempts) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut required = if self.needs_streak(command) { STREAKS[0] } else { 1 };
+        let mut streak = 0;
+        let mut failures = 0;
         loop {
             self.cluster.wait_for_delayed_starts().await;
-            attempts += 1;
-            let is_last = began.elapsed() > self.cluster.scaled(self.cluster.recovery) && attempts >= MIN_ATTEMPTS;
+            let is_last = began.elapsed() > self.cluster.scaled(self.cluster.recovery) && failures + 1 >= MIN_ATTEMPTS;
             let record = match hangs_after {
                 Some(limit) => self.execute(command, status_after(limit, CommandStatus::Failed)).await,
                 None => self.execute_alone(command).await,
             };
+            if record.status == CommandStatus::Succeeded {
+                streak += 1;
+                if streak == required {
+                    return record;
+                }
+                continue;
+            }
+            if std::mem::take(&mut streak) > 0 {
+                required = STREAKS[1];
+            }
+            failures += 1;
             let is_retried = match record.status {
-                CommandStatus::Succeeded => false,
                 // The service may be exiting, to be restarted.
                 CommandStatus::Unfinished => own.step == Step::Health,
                 _ => true,

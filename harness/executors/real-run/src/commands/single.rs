@@ -26,7 +26,7 @@ impl Commands {
         self.wait_for_injection().await;
         let record = self.execute(0, self.watch_single()).await;
         if record.status != CommandStatus::Unfinished {
-            return Ok(());
+            return self.require_tests(&record);
         }
         let program = match &self.all[0].step {
             Step::SingleTest { words, .. } => words.first().map_or("", String::as_str),

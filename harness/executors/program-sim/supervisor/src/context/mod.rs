@@ -29,7 +29,7 @@ mod walk;
 mod watchdog;
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
@@ -85,8 +85,7 @@ pub struct Context {
     pub(crate) first_argument: OnceCell<Result<Rc<OwnedFd>, Errno>>,
     /// Whether Linux has run a call in a program since the flag was cleared.
     pub(crate) has_executed: bool,
-    /// The refused calls that a process has survived.
-    survived: BTreeSet<String>,
+    refusals: duress_program_sim_api::Refusals,
     /// The number of values drawn from each random stream, by the hash of its name and key.
     draws: BTreeMap<u64, u64>,
     clocks: Option<Rc<dyn HostClocks>>,
@@ -116,7 +115,7 @@ impl Context {
             end: None,
             first_argument: OnceCell::new(),
             has_executed: false,
-            survived: BTreeSet::new(),
+            refusals: Default::default(),
             draws: BTreeMap::new(),
             clocks: None,
         })

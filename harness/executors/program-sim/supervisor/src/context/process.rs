@@ -1,6 +1,7 @@
 //! Processes: their hosts and descriptors, pausing, throttling and death.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
@@ -8,11 +9,10 @@ use duress_kernel::{ProcessId, ThreadId};
 
 use super::code::Alias;
 use super::patch::Patches;
-use super::refusal::Refusal;
 use super::thread::{Thread, arguments};
 use crate::context::Event;
 use crate::sys::{self, Resume, Status};
-use crate::{Call, Context, End, Errno, Host, Nanos, Pid, Tid, procfs};
+use crate::{Call, Context, End, Errno, Host, Nanos, Pid, Tid};
 
 pub(crate) struct Process {
     pub id: ProcessId,
@@ -40,8 +40,8 @@ pub(crate) struct Process {
     pub(super) aliases: Vec<Alias>,
     /// Shared by the processes that share their memory.
     pub(super) patches: Rc<RefCell<Patches>>,
-    /// The recent refusals of the process and of its children that have failed.
-    pub(super) refusals: Vec<Refusal>,
+    /// The refused calls of the process and of its children that have failed.
+    pub(super) refusals: BTreeSet<String>,
     /// The virtual CPU time of the threads that have exited.
     exited_cpu_time: Nanos,
     pub(super) pidfd: OwnedFd,
@@ -64,7 +64,7 @@ impl Process {
             fault_action: [0; 4],
             aliases: Vec::new(),
             patches: Rc::default(),
-            refusals: Vec::new(),
+            refusals: BTreeSet::new(),
             exited_cpu_time: 0,
             pidfd: sys::pidfd_open(pid)?,
         })
@@ -271,8 +271,7 @@ impl Context {
 
     /// Waits until a dying process is gone. The kernel notifies the parent only then, at a deterministic point.
     pub(crate) fn reap(&mut self, pid: Pid) {
-        let Ok(process @ &Process { id, parent, .. }) = self.process(pid) else { return };
-        let program = if process.refusals.is_empty() { String::new() } else { procfs::name(pid) };
+        let Ok(&Process { id, parent, .. }) = self.process(pid) else { return };
         let (host, threads) = (self.host(pid), self.threads(pid));
         // One of these gets a SIGCHLD.
         let mut receivers = self.select_processes(|other, process| other != pid && process.is_subreaper);
@@ -291,7 +290,7 @@ impl Context {
             }
         }
         self.end_vfork(pid);
-        self.check_refusals(pid, status, &program);
+        self.check_refusals(pid, status);
         self.processes.remove(&pid);
         self.events.push_back(Event::Exit { pid, host, status });
         for tid in threads {

@@ -21,7 +21,7 @@ pub(crate) fn hash(path: &Path) -> io::Result<u128> {
     File::open(path)?.take(FIRST_PAGE_BYTES).read_to_end(&mut first_page)?;
     match has_build_id(&first_page) {
         Ok(true) => Ok(xxh3_128(&first_page)),
-        Ok(false) | Err(_) => super::hash_file(path),
+        Ok(false) | Err(_) => super::cached_hash(path),
     }
 }
 
