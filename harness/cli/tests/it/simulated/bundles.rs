@@ -256,3 +256,12 @@ fn a_repro_and_a_bundle_have_only_the_variables_that_their_finding_needs() {
     sender.0.write("suite.yaml", "runs: [{scenario: bug.repro.yaml, backend: sim}]");
     sender.text("suite ../suite.yaml", &variables[1..2], 1);
 }
+
+#[requires("x86_64", "userns", "ptrace", "git")]
+#[test]
+fn the_hosts_of_a_standalone_bundle_have_their_names() {
+    let sender = User::new("getent hosts n1 && exit 1; exit 0", "");
+    sender.text(RUN, &[], 1);
+    sender.text(&format!("{BUNDLE} --standalone"), &[], 0);
+    assert_exact(&sender.text(REPLAY, &[], 1));
+}

@@ -147,13 +147,14 @@ fn a_hunt_counts_the_exits_that_it_excused() {
 
 #[requires("x86_64", "userns", "ptrace", "python3")]
 #[test]
-fn a_traceback_is_a_finding_only_after_the_first_start() {
+fn a_traceback_is_a_finding_only_if_a_node_that_has_started_exits() {
     let fails = "python3 -Sc 'import accelerator'";
     for (script, code, verdict) in [
         (format!("exec {fails}"), 254, "unknown"),
         ("echo 'panic: no configuration'; exit 2".into(), 254, "unknown"),
         (format!("{fails}; echo ready; sleep 3; {fails}; sleep 1000"), 0, "valid"),
-        (format!("echo ready; sleep 3; {fails}; sleep 1000"), 1, "invalid"),
+        (format!("echo ready; sleep 3; {fails}; sleep 1000"), 0, "valid"),
+        (format!("echo ready; [ -e started ] && exec sleep 1000; : >started; sleep 0.5; exec {fails}"), 1, "invalid"),
     ] {
         let here = workspace(&script, None);
         here.text(RUN, code);

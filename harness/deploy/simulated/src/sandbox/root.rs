@@ -45,10 +45,6 @@ pub(super) fn create(spec: &ViewSpec, directory: &Path) -> io::Result<BTreeSet<P
         // The file has been replaced since this process started.
         fs::copy("/proc/self/exe", staged(EXECUTABLE))?;
     }
-    if spec.surroundings.root.is_some() {
-        // A bundle has the files that the run has read, and this one was the controller's own.
-        cover("/etc/hosts", b"", 0)?;
-    }
     // Lookups that /etc/hosts does not answer are refused at once.
     cover("/etc/resolv.conf", b"nameserver 127.0.0.1\n", 0)?;
     if let Ok(cache) = fs::read(spec.surroundings.on_machine("/etc/ld.so.cache".as_ref())) {
