@@ -244,3 +244,17 @@ fn only_a_service_that_also_exits_without_faults_is_a_finished_job() {
     let job = project(&[("job", "sleep 11.7", after_db())]);
     assert!(run(&job, "", 0).0.contains("finished job"));
 }
+
+#[requires("userns", "redis-server")]
+#[test]
+fn a_later_round_does_not_repair_a_partial_outage() {
+    // The pool tells the number of its starts. In its second incarnation, every other execution of the tests fails.
+    let pool = "echo >>/starts; exec /serve --maxclients $((100 + $(grep -c '' /starts)))";
+    let tests =
+        "n=$(redis-cli -e -h pool config get maxclients | grep 10); [ $n != 102 ] || [ $(($(r incr runs) % 2)) = 0 ]";
+    let workspace = project(&[("pool", pool, after_db()), ("tests", tests, in_profile())]);
+    let kills = "--set 'faults=[{at: 1s, every: 2s, times: 2, duration: 500ms, kill: pool}]'";
+    let rounds = "--duration 4s --set limits.round=2s --set limits.recovery=3s";
+    let output = workspace.text(&format!("run . --backend sim --seed 1 --no-report --test tests {kills} {rounds}"), 1);
+    assert!(output.replace("\n ", "").contains("`tests` keeps failing"), "{output}");
+}

@@ -26,6 +26,26 @@ const INTERRUPTIONS: [f64; 4] = [0.25, 0.5, 0.75, 0.9];
 const STREAKS: [u32; 2] = [4, 8];
 const SHOWN_LINES: usize = 40;
 
+/// The passes in a row of a command that is repeated until it works.
+struct Streak {
+    passes: u32,
+    required: u32,
+}
+
+impl Streak {
+    /// Counts a pass, and returns whether the streak is long enough.
+    fn pass(&mut self) -> bool {
+        self.passes += 1;
+        self.passes == self.required
+    }
+
+    fn fail(&mut self) {
+        if std::mem::take(&mut self.passes) > 0 {
+            self.required = STREAKS[1];
+        }
+    }
+}
+
 impl Commands {
     /// Shows that the first commands pass without faults.
     pub(super) async fn begin_project(&self, is_trial: bool) -> Result<(), RunError> {
@@ -92,7 +112,7 @@ impl Commands {
     }
 
     /// Whether the final commands pass between two rounds. Only their last executions decide the verdict, so these are
-    /// not recorded.
+    /// not recorded. They need the same streak as at the end, because a fault of a later round may repair a partial outage.
     pub(crate) async fn pass_after_round(&self) -> bool {
         let (cluster, began) = (&self.cluster, Instant::now());
         let limit = self.time_limit_of_tests().unwrap_or(cluster.scaled(self.plan.timeout));
@@ -100,12 +120,17 @@ impl Commands {
             let TestCommand { step, nodes, .. } = &self.all[command];
             let host = if step.runs_on_client() { &cluster.client_names[0] } else { &cluster.node_names[nodes[0]] };
             let log = format!("actions/{host}/after-round.log");
+            let mut streak = self.streak(command);
             loop {
                 cluster.wait_for_delayed_starts().await;
                 let result = timeout(limit, tasks::boxed(cluster.run_test(step.clone(), nodes[0], host, &log))).await;
                 if matches!(result, Ok(Some(result)) if result.is_success()) {
-                    break;
+                    if streak.pass() {
+                        break;
+                    }
+                    continue;
                 }
+                streak.fail();
                 if began.elapsed() > cluster.scaled(cluster.recovery) {
                     return false;
                 }
@@ -124,11 +149,12 @@ impl Commands {
         Some(usual * MAX_SLOWDOWN + self.cluster.scaled(self.cluster.recovery))
     }
 
-    /// Whether this is the final execution of tests that have also run under a fault.
-    fn needs_streak(&self, command: usize) -> bool {
+    /// One pass is enough, except for the final execution of tests that have also run under a fault.
+    fn streak(&self, command: usize) -> Streak {
         let own = &self.all[command];
         let has_met_faults = self.all.iter().any(|other| other.kind.meets_faults() && other.step == own.step);
-        own.kind.is_final() && has_met_faults && self.cluster.was_disturbed()
+        let needs_several = own.kind.is_final() && has_met_faults && self.cluster.was_disturbed();
+        Streak { passes: 0, required: if needs_several { STREAKS[0] } else { 1 } }
     }
 
     /// Returns the last attempt. Unless that has passed or has no result, it began after `limits.recovery`.
@@ -136,8 +162,7 @@ impl Commands {
         let own = &self.all[command];
         let hangs_after = self.time_limit_of_tests().filter(|_| own.step == self.all[0].step);
         let began = Instant::now();
-        let mut required = if self.needs_streak(command) { STREAKS[0] } else { 1 };
-        let mut streak = 0;
+        let mut streak = self.streak(command);
         let mut failures = 0;
         loop {
             self.cluster.wait_for_delayed_starts().await;
@@ -147,15 +172,12 @@ impl Commands {
                 None => self.execute_alone(command).await,
             };
             if record.status == CommandStatus::Succeeded {
-                streak += 1;
-                if streak == required {
+                if streak.pass() {
                     return record;
                 }
                 continue;
             }
-            if std::mem::take(&mut streak) > 0 {
-                required = STREAKS[1];
-            }
+            streak.fail();
             failures += 1;
             let is_retried = match record.status {
                 // The service may be exiting, to be restarted.
