@@ -47,14 +47,15 @@ Examples:
   # A flaky test, under many schedules of its threads
   duress hunt --backend sim -- ./store.test -test.run TestClose
 
-Some runs are the scenario as written, with its steps and limits. The others vary the faults and their
-timing; the simulator also varies the network and the load. A failing run is shrunk and saved as a
-*.repro.yaml file for `duress replay`. Ctrl-C stops the hunt and reports the results so far, and --resume
-continues it. Add -v for coverage tables.
+A hunt of processes starts with a checklist: each kind of fault on each node, and on all at once. Some runs
+are the scenario as written, with its steps and limits. The others vary the faults and their timing; the
+simulator also varies the network and the load. A failing run is shrunk and saved as a *.repro.yaml file for
+`duress replay`. Ctrl-C stops the hunt and reports the results so far, and --resume continues it. Add -v for
+coverage tables.
 
 Exit codes: 0 no violation; 1 a guarantee or a limit was violated, a node panicked, or a simulated cluster did
-not recover; 2 the scenario as written or most runs had no verdict, or the hunt was interrupted without a
-finding; 254 harness failure; 255 usage error.";
+not recover; 2 the scenario as written or most runs had no verdict, the checklist is not done, or the hunt was
+interrupted without a finding; 254 harness failure; 255 usage error.";
 
 /// The number of a counterexample's steps that the terminal shows for processes without `-v`.
 const MAX_STEPS: usize = 12;
@@ -73,7 +74,7 @@ pub(crate) struct HuntArgs {
     /// Duration of each run's workload; varied runs of state machines are shorter [default: the scenario's]
     #[arg(long, value_name = "DURATION")]
     duration: Option<String>,
-    /// Number of runs
+    /// Number of runs, beside those of the checklist
     #[arg(long = "runs", alias = "seeds", value_name = "N", value_parser = seeds)]
     pub(crate) seeds: Option<u64>,
     /// Search strategy: guided learns from earlier runs where to inject faults, and random draws independent seeds

@@ -19,7 +19,7 @@ mod seeds;
 mod store;
 
 pub use driver::Hunt;
-pub use executor::{HuntEvent, Notify};
+pub use executor::{HuntEvent, Notify, Overtime};
 pub use finding::Finding;
 pub use finished::FinishedHunt;
 pub use options::{HuntOptions, HuntRequest, Resume, Search};

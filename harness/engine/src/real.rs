@@ -30,8 +30,8 @@ mod watched_files;
 mod workers;
 
 pub use admission::default_jobs;
-pub(crate) use batch::max_jobs;
 pub use batch::{Batch, BatchEvent, BatchRun, Keep, estimate};
+pub(crate) use batch::{Varied, max_jobs};
 pub(crate) use compose_file::is_compose_project;
 pub use compose_file::scenario_for_compose_file;
 pub use controller::Controller;

@@ -138,9 +138,7 @@ impl Plan {
             // working before the first fault and, without overlap, between any two.
             let at = begins + (interval - latest) + starts;
             let leeway = if self.may_retarget(&fault) { Leeway::TimeAndTarget } else { Leeway::Time };
-            let lasts = if kind.is_permanent() || kind == Kind::ReplaceNode { Duration::ZERO } else { lasts };
-            let fault = limit_age(fault, at);
-            TimedFault { leeway, ..TimedFault::new(slot + 1, at, lasts, fault) }
+            TimedFault { leeway, ..TimedFault::fitted(slot + 1, at, lasts, fault) }
         });
         let mut additions = 0..self.spare_nodes;
         let faults = faults.filter(|timed| timed.fault.kind() != Kind::AddNode || additions.next().is_some());
@@ -223,12 +221,17 @@ impl Plan {
     }
 }
 
-/// Keeps a restore that is injected at `at` from reaching back before the main phase.
-fn limit_age(mut fault: Fault, at: Duration) -> Fault {
-    if let Fault::Admin { effect: AdminFault::Data(DataFault::Restore { age }), .. } = &mut fault {
-        *age = (*age).min(Duration::from_millis(at.as_millis().max(1) as u64));
+impl TimedFault {
+    /// A fault of any kind in a slot of a schedule. A permanent one gets no duration, and a restore does not reach back
+    /// before the main phase.
+    #[doc(hidden)]
+    pub fn fitted(number: u64, at: Duration, lasts: Duration, mut fault: Fault) -> TimedFault {
+        if let Fault::Admin { effect: AdminFault::Data(DataFault::Restore { age }), .. } = &mut fault {
+            *age = (*age).min(Duration::from_millis(at.as_millis().max(1) as u64));
+        }
+        let is_instant = fault.kind().is_permanent() || fault.kind() == Kind::ReplaceNode;
+        TimedFault::new(number, at, if is_instant { Duration::ZERO } else { lasts }, fault)
     }
-    fault
 }
 
 /// The round and the index of the `n`th pick, when `choices` options rotate in shuffled rounds.

@@ -51,7 +51,7 @@ impl<'a> Progress<'a> {
         let is_adaptive =
             options.jobs.is_none() && hunt.jobs() > 1 && backend.as_deref().is_some_and(|name| name != SIM);
         let limits =
-            [hunt.runs().map(|runs| text::count(runs as usize, "run")), self.request.time_limit().map(format_duration)];
+            [hunt.runs().map(|runs| text::count(runs as usize, "run")), hunt.time_limit().map(format_duration)];
         println!(
             "Backend {}: {} search, up to {} at once{}, for at most {}",
             backend.as_deref().unwrap_or(SIM),
@@ -60,6 +60,11 @@ impl<'a> Progress<'a> {
             if is_adaptive { " as CPU load allows" } else { "" },
             limits.into_iter().flatten().collect::<Vec<_>>().join(" or ")
         );
+        if let Some(limit) = hunt.time_limit() {
+            let overtime = hunt.overtime();
+            let search = format_duration(limit.saturating_add(overtime.search));
+            println!("Ends within {search}, plus at most {} for each finding", format_duration(overtime.finding));
+        }
         if cfg!(unoptimized) {
             println!("This build is unoptimized. For faster hunts, use `cargo run --release`.");
         }

@@ -64,7 +64,8 @@ impl Totals {
         clauses.map(|(clause, times)| format!("{clause} ({}).", text::count(times as usize, "time")))
     }
 
-    /// The limits of the verdict: how the runs differ from the scenario, and which obligations some did not meet.
+    /// The limits of the verdict: how the runs differ from the scenario, which obligations some did not meet, and which
+    /// experiments were made.
     pub fn caveats(&self) -> Vec<(String, String)> {
         let mut lines: Vec<_> = self.known.lines().map(|line| ("Known finding", line)).collect();
         lines.extend(self.excused_sentences().map(|sentence| ("Excused", sentence)));
@@ -96,6 +97,9 @@ impl Totals {
                 self.undecided.get(reason).and_then(|runs| runs.seeds.first()).or(self.first_unknown_seed.as_ref());
             let first = seed.filter(|_| !self.guided).map(|seed| format!(" (first with seed {seed})"));
             lines.push(("No verdict", format!("{count} x{} {reason}", first.unwrap_or_default())));
+        }
+        if self.findings.is_empty() {
+            lines.extend(self.checklist.lines());
         }
         labelled(lines)
     }

@@ -15,6 +15,7 @@ use duress_scenario::KnownFinding;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
+use crate::checklist::{ChecklistRun, Experiment};
 use crate::guided::{Checkpoint, Feature, Moment, Recipe, Root};
 use crate::{Anomaly, Case, FailedCheck, FindingRecord, Undecided, Violation, remove_known};
 
@@ -25,6 +26,11 @@ pub const GRACE: Duration = Duration::from_secs(15);
 pub trait Executor: Sync {
     /// The executor's capabilities.
     fn capabilities(&self) -> Capabilities;
+
+    /// The experiments without which a search cannot be valid. Only an executor that has some gets [`Task::Checklist`].
+    fn experiments(&self) -> &[Experiment] {
+        &[]
+    }
 
     /// Creates the state of one thread.
     fn worker(&self) -> Box<dyn Worker + '_>;
@@ -104,6 +110,8 @@ pub enum Task {
     Run(Origin),
     /// Runs the load and the settings of the task's seed for the scenario's whole duration, without faults.
     WithoutFaults,
+    /// Carries out these experiments, in as many runs as they need.
+    Checklist(Vec<Experiment>),
     /// Runs a case unchanged, and reports its features.
     Repeat(Arc<Recipe>),
     /// Starts from a new case, and reports features.
@@ -193,6 +201,16 @@ impl Control<'_> {
         !self.limits.is_needless(self.position) && (self.is_required || !self.limits.is_out_of_time())
     }
 
+    /// Whether a further run of this task should start, after one that may have ended the search.
+    pub fn may_continue(&self) -> bool {
+        self.is_wanted() && !self.limits.is_needless(self.position + 1)
+    }
+
+    /// Whether the result of another task has made this one needless.
+    pub fn is_needless(&self) -> bool {
+        self.limits.is_needless(self.position)
+    }
+
     /// Whether a simulated run in progress should be abandoned, and reported as [`RunResult::overdue`].
     pub fn is_overdue(&self) -> bool {
         self.limits.is_past_deadline(GRACE)
@@ -251,6 +269,8 @@ pub struct RunResult {
     pub is_unchecked_regression: bool,
     /// The counts that add up over a search.
     pub measured: Measurements,
+    /// The run's part in the checklist, if its task is [`Task::Checklist`].
+    pub checklist: ChecklistRun,
     /// The case with its faults spelled out, and the features that the run reached.
     pub features: Option<(Arc<Recipe>, Reached)>,
     /// The data that is kept of the run.
@@ -327,6 +347,7 @@ impl RunResult {
             is_starved: false,
             is_unchecked_regression: false,
             measured: Measurements::default(),
+            checklist: ChecklistRun::default(),
             features: None,
             kept: KeptRun::Nothing,
         }

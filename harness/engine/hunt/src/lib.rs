@@ -1,6 +1,7 @@
 //! Searches many runs of a scenario for a violation, on any executor.
 //!
 //! - [`search()`] runs cases on an [`Executor`] and returns [`Totals`], which have a [`FindingRecord`] for each anomaly.
+//! - [`checklist`] has the obvious experiments, with which a search of processes starts.
 //! - [`guided`] has the features and the corpus by which a search derives cases from earlier runs.
 //! - [`aiming`] writes the faults of a run, each aimed at a class of events.
 //! - [`Tuning`] has the numbers of both.
@@ -19,6 +20,7 @@
 pub mod aiming;
 mod branch;
 mod case;
+pub mod checklist;
 pub mod counterexample;
 pub mod coverage;
 mod cursor;

@@ -179,7 +179,7 @@ impl MachineWorker<'_> {
         let (mut results, mut suspect) = (Vec::new(), None);
         let (space, mut random) = (machines.space(), Random::new(control.seed));
         let start = match task {
-            Task::Run(_) | Task::WithoutFaults => return Ok(Vec::new()),
+            Task::Run(_) | Task::WithoutFaults | Task::Checklist(_) => return Ok(Vec::new()),
             Task::Repeat(recipe) => space.repeat(recipe),
             Task::Fresh(root) => space.fresh(*root),
             Task::Branch(checkpoint) => space.branch(checkpoint, &mut random),

@@ -1,4 +1,4 @@
-//! Chooses the tasks of a search: regressions, seeds, runs of the scenario as written, and guided variations.
+//! Chooses the tasks of a search: regressions, the checklist, seeds, runs of the scenario as written, and guided variations.
 //!
 //! A guided search knows no protocol and no bug. Runs are abstracted to features, the corpus keeps a case for each, and
 //! tasks return to the rare ones. With snapshots, tasks come in generations whose results join the corpus in order, so
@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use duress_core::seed::Seed;
 use duress_scenario::KnownFinding;
 
+use crate::checklist::Experiment;
 use crate::executor::{Capabilities, Origin, Purpose, RunResult, Task, Variation};
 use crate::guided::{Corpus, Recipe, Root};
 use crate::recipe::random::Random;
@@ -32,6 +33,11 @@ const OPENING_SEEDS: u64 = 64;
 const HEAD_START_STRIDE: u64 = 4;
 /// The number of runs before the first one without faults. A shorter search stays as quick as its runs.
 const FIRST_WITHOUT_FAULTS: u64 = 3;
+
+/// The most experiments in one job. More would save few starts, and keep other threads from sharing the checklist.
+const MAX_EXPERIMENTS: usize = 16;
+/// The distance between the first seeds of two such jobs. Each of their runs takes the next seed.
+const EXPERIMENT_SEEDS: u64 = 100;
 
 /// The options of a search.
 #[derive(Clone, Debug)]
@@ -99,6 +105,8 @@ pub(crate) struct Planner<'a> {
     options: &'a SearchOptions,
     capabilities: Capabilities,
     queue: VecDeque<Job>,
+    /// The jobs of the checklist. They follow the first seed, and do not count against the limit on runs.
+    checklist: VecDeque<Job>,
     /// Cases from corpus files that have not run yet.
     pub(crate) stored: VecDeque<Arc<Recipe>>,
     pub(crate) corpus: Corpus,
@@ -124,6 +132,7 @@ impl<'a> Planner<'a> {
             options,
             capabilities,
             queue: VecDeque::new(),
+            checklist: VecDeque::new(),
             stored: options.stored.iter().cloned().collect(),
             corpus: Corpus::default(),
             random: Random::new(seed),
@@ -150,6 +159,16 @@ impl<'a> Planner<'a> {
         planner
     }
 
+    /// Divides these experiments evenly among jobs, and returns the number of those.
+    pub(crate) fn add_experiments(&mut self, experiments: &[Experiment]) -> usize {
+        let jobs = experiments.len().div_ceil(MAX_EXPERIMENTS).max(1);
+        for (part, number) in experiments.chunks(experiments.len().div_ceil(jobs).max(1)).zip(0..) {
+            let seed = Seed(self.options.base.wrapping_add(number * EXPERIMENT_SEEDS));
+            self.checklist.push_back(Job::new(Task::Checklist(part.to_vec()), seed));
+        }
+        self.checklist.len()
+    }
+
     /// Whether a job without which the search has no verdict has yet to start.
     pub(crate) fn has_required_job(&self) -> bool {
         self.queue.iter().any(|job| job.is_required)
@@ -158,6 +177,10 @@ impl<'a> Planner<'a> {
     /// The next job. `runs` is the number of runs of the search so far, and `is_idle` says that no job is in progress.
     /// Returns `None` if the search is complete, or if the next job depends on those in progress.
     pub(crate) fn next(&mut self, runs: u64, is_idle: bool) -> Option<Job> {
+        // A search of one run usually repeats a failing seed, whose result should not wait for the checklist.
+        if self.queue.is_empty() && (runs > 0 || self.has_room()) {
+            self.queue.extend(self.checklist.pop_front());
+        }
         if self.queue.is_empty() && self.has_room() {
             self.plan(runs, is_idle);
         }

@@ -18,12 +18,26 @@ pub struct Recipe {
     pub(crate) schedule: Vec<TimedFault>,
     /// The length of a round, if the case of programs has several.
     pub(crate) round: Option<Duration>,
+    /// Whether a case of programs keeps the scenario's size, settings and workloads, which its seed would otherwise vary.
+    pub(crate) is_unvaried: bool,
 }
 
 impl Recipe {
     /// The case of a seed, with another length and other faults.
     pub fn new(seed: u64, time: Duration, schedule: Vec<TimedFault>) -> Recipe {
-        Recipe { root: Root::Swarm(seed), time, schedule, round: None }
+        Recipe { root: Root::Swarm(seed), time, schedule, round: None, is_unvaried: false }
+    }
+
+    /// The same case with the scenario's own size, settings and workloads, as a checklist needs it.
+    #[doc(hidden)]
+    pub fn unvaried(self) -> Recipe {
+        Recipe { is_unvaried: true, ..self }
+    }
+
+    /// Whether the case is [unvaried](Self::unvaried).
+    #[doc(hidden)]
+    pub fn is_unvaried(&self) -> bool {
+        self.is_unvaried
     }
 
     /// The same case in rounds of this length. Without a schedule, each round draws its faults from the seed's plan.

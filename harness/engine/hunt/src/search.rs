@@ -68,6 +68,9 @@ pub fn search(
     recovered.into_iter().for_each(|run| tracker.recover(run));
     let mut planner = Planner::new(options, capabilities, &tracker.totals, &tracker.cursor);
     planner.corpus = cursor.corpus(format)?;
+    let mut experiments = executor.experiments().to_vec();
+    experiments.retain(|experiment| tracker.totals.checklist.lacks(&experiment.name));
+    tracker.checklist_jobs = planner.add_experiments(&experiments);
     let is_over = tracker.has_failed();
     let limits = Limits {
         progress,

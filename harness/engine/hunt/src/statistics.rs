@@ -69,7 +69,7 @@ pub fn describe(failures: u64, runs: u64) -> String {
     }
     if runs < MIN_BOUNDED_RUNS {
         return match failures {
-            0 => format!("{} clean: too few to bound the failure rate", count_runs(runs)),
+            0 => format!("{} clean", count_runs(runs)),
             _ => format!("{failures} of {} failed", count_runs(runs)),
         };
     }
@@ -98,7 +98,7 @@ pub(crate) fn describe_search(all: (u64, u64), independent: (u64, u64), is_guide
     let result = if all.0 == 0 { format!("{runs} clean") } else { format!("{} of {runs} failed", grouped(all.0)) };
     let search = if is_guided { " in a guided search" } else { "" };
     match independent {
-        (_, 0) => format!("{result}{search}"),
+        (0, ..MIN_BOUNDED_RUNS) | (_, 0) => format!("{result}{search}"),
         (failed, runs) => format!("{result}{search}; of the independent ones, {}", describe(failed, runs)),
     }
 }
@@ -169,10 +169,7 @@ mod tests {
     #[test]
     fn formats_bounds_and_numbers() {
         assert_eq!(describe(0, 20_000), "20,000 runs clean: failure rate below 0.015 % at 95 % confidence");
-        assert_eq!(
-            [describe(0, 29), describe(1, 2)],
-            ["29 runs clean: too few to bound the failure rate", "1 of 2 runs failed"]
-        );
+        assert_eq!([describe(0, 29), describe(1, 2)], ["29 runs clean", "1 of 2 runs failed"]);
         assert_eq!(describe(0, 0), "no run was checked, so the failure rate is unknown");
         assert!(describe(3, 1000).starts_with("3 of 1,000 runs failed: 0.3 %; "), "{}", describe(3, 1000));
         assert_eq!(percent(1.0), "100 %");

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::aiming::EventCoverage;
-use crate::executor::{KeptRun, RunResult};
+use crate::checklist::ChecklistProgress;
+use crate::executor::{KeptRun, Measurements, RunResult};
 use crate::finding::MAX_SEEDS;
 use crate::statistics::{self, count_runs};
 use crate::{Cursor, FindingRecord, KnownTotals};
@@ -94,6 +95,9 @@ pub struct Totals {
     /// Whether a stored regression could not run, because it no longer fits the scenario.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unfitting_regression: bool,
+    /// The obvious experiments. Empty for state machines and scripts, and in a later shard of a random search.
+    #[serde(default, skip_serializing_if = "ChecklistProgress::is_empty")]
+    pub checklist: ChecklistProgress,
     /// The known findings, which are not among `findings`.
     #[serde(default, skip_serializing_if = "KnownTotals::is_empty")]
     pub known: KnownTotals,
@@ -191,6 +195,21 @@ impl Totals {
 
     /// The claims that must all hold for `valid`: one about the search's runs, and one about the scenario as written.
     pub fn claims(&self) -> impl Iterator<Item = Tally> + use<> {
+        let lacks_checklist = self.lacks_only_checklist();
+        self.claims_of_runs().map(move |mut claim| {
+            if lacks_checklist {
+                claim.mark_gap(Class::Inconclusive);
+            }
+            claim
+        })
+    }
+
+    /// Whether the hunt would be valid with its whole checklist. Any other doubt says more, and may have kept it from that.
+    fn lacks_only_checklist(&self) -> bool {
+        !self.checklist.is_done() && combine(self.claims_of_runs()).verdict == Verdict::Valid
+    }
+
+    fn claims_of_runs(&self) -> impl Iterator<Item = Tally> + use<> {
         let processes = self.processes.clone().unwrap_or_default();
         let unavailable = u64::from(processes.unavailable).min(self.unknown);
         let mut searched = Tally::default();
@@ -257,6 +276,9 @@ impl Totals {
     /// The reason for an unknown verdict, with the most frequent unmet obligation.
     pub fn doubt(&self) -> Option<String> {
         let doubt = self.conclusion().doubt?;
+        if self.lacks_only_checklist() {
+            return Some(self.checklist.doubt(self.elapsed.div_f64(self.runs.max(1) as f64)));
+        }
         if self.processes.as_ref().is_some_and(|counts| counts.aborted > 0) {
             return Some("some runs could not be simulated to their end".into());
         }
@@ -371,6 +393,7 @@ impl Totals {
         self.unmet.extend(other.unmet);
         self.undecided.clear();
         self.known.add(other.known);
+        self.checklist.add(other.checklist);
         add_counts(&mut self.facts, other.facts);
         add_counts(&mut self.marks, other.marks);
         add_counts(&mut self.excused_exits, other.excused_exits);
@@ -402,6 +425,19 @@ impl Totals {
         self.simulated = self.simulated.saturating_add(simulated);
     }
 
+    /// Counts the operations, the faults and the events of any run.
+    pub(crate) fn count_work(&mut self, measured: &mut Measurements) {
+        self.add_work(measured.operations, measured.events, measured.simulated);
+        add_counts(&mut self.facts, std::mem::take(&mut measured.facts));
+        add_counts(&mut self.marks, std::mem::take(&mut measured.marks));
+        add_counts(&mut self.excused_exits, std::mem::take(&mut measured.excused_exits));
+        if let Some(counts) = &mut self.processes {
+            add_counts(&mut counts.faults, std::mem::take(&mut measured.faults));
+            counts.blocks = counts.blocks.max(measured.blocks);
+            counts.events.add(std::mem::take(&mut measured.aimed));
+        }
+    }
+
     /// Counts a run, apart from its findings and its coverage.
     pub(crate) fn count(&mut self, run: &mut RunResult, is_independent: bool) {
         let ((verdict, class), seed) = (run.verdict(), run.origin.seed());
@@ -417,20 +453,13 @@ impl Totals {
         let is_independent = is_independent && run.origin.recipe().is_none() && !proves_nothing;
         self.independent.get_or_insert_default().count(verdict, class, is_independent.into());
         self.count_unchecked_invariants(run);
-        let measured = &mut run.measured;
-        self.add_work(measured.operations, measured.events, measured.simulated);
-        add_counts(&mut self.facts, std::mem::take(&mut measured.facts));
-        add_counts(&mut self.marks, std::mem::take(&mut measured.marks));
-        add_counts(&mut self.excused_exits, std::mem::take(&mut measured.excused_exits));
+        self.count_work(&mut run.measured);
         if let Some(counts) = &mut self.processes {
             counts.infrastructure += u64::from(is_broken);
             counts.aborted += u64::from(run.is_aborted);
             counts.unchecked_regressions += u64::from(run.is_unchecked_regression);
             counts.starved += u64::from(run.is_starved && verdict == Verdict::Valid && !is_known);
             counts.unavailable |= (verdict, class) == (Verdict::Unknown, Some(Class::Unavailable));
-            add_counts(&mut counts.faults, std::mem::take(&mut measured.faults));
-            counts.blocks = counts.blocks.max(measured.blocks);
-            counts.events.add(std::mem::take(&mut measured.aimed));
         }
         let Some(undecided) = run.undecided.as_ref().filter(|_| verdict == Verdict::Unknown) else { return };
         self.first_unknown_seed.get_or_insert(seed);

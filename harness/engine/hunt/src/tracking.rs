@@ -8,7 +8,7 @@ use duress_checker_api::{Class, Verdict};
 use duress_machine_sim::Coverage;
 
 use crate::coverage::key;
-use crate::executor::{Example, Executor, KeptRun, Origin, Purpose, RunResult};
+use crate::executor::{Example, Executor, KeptRun, Origin, Purpose, RunResult, Task};
 use crate::finding::MAX_SEEDS;
 use crate::guided::{CaseFormat, Corpus, Recipe};
 use crate::planner::{Job, Planner};
@@ -61,6 +61,8 @@ pub(crate) struct Tracker<'a> {
     pub(crate) cursor: Cursor,
     /// Parallel to the findings in `totals`.
     pub(crate) examples: Vec<Example>,
+    /// The number of the checklist's jobs that have yet to be counted.
+    pub(crate) checklist_jobs: usize,
     coverage: Coverage,
     samples: Vec<ProgressSample>,
     block_samples: Vec<(Duration, u64)>,
@@ -83,6 +85,10 @@ impl<'a> Tracker<'a> {
         totals.guided |= options.is_guided && capabilities.has_snapshots;
         totals.processes.iter_mut().for_each(|counts| counts.gave_up = false);
         totals.known.declare(&options.known);
+        // The first shard of a random search has the checklist.
+        if options.preceding == 0 {
+            totals.checklist.declare(executor.experiments());
+        }
         if let Some(variation) = capabilities.variation {
             let (variation, is_partial) = (variation.description.into(), options.preceding > 0);
             totals.as_written.get_or_insert(WrittenRuns { variation, is_partial, ..WrittenRuns::default() });
@@ -95,6 +101,7 @@ impl<'a> Tracker<'a> {
             examples: cursor.examples(&totals.findings, format)?,
             totals,
             cursor: cursor.position(),
+            checklist_jobs: 0,
             coverage: Coverage::default(),
             samples: Vec::new(),
             block_samples: Vec::new(),
@@ -112,7 +119,8 @@ impl<'a> Tracker<'a> {
     }
 
     pub(crate) fn is_over(&self) -> bool {
-        self.has_failed() || self.options.runs.is_some_and(|runs| self.cursor.runs >= runs)
+        let has_all_runs = self.options.runs.is_some_and(|runs| self.cursor.runs >= runs);
+        self.has_failed() || (has_all_runs && self.checklist_jobs == 0)
     }
 
     /// Counts a run of an attempt that has left no checkpoint. Such runs come in the order of their seeds.
@@ -136,6 +144,10 @@ impl<'a> Tracker<'a> {
             runs.retain(|run| run.verdict().0 != Verdict::Valid && !is_known(run));
             return runs.into_iter().for_each(|run| self.count_run(run, false));
         }
+        if let Task::Checklist(_) = job.task {
+            self.checklist_jobs -= 1;
+            return runs.into_iter().for_each(|run| self.count_checklist_run(run));
+        }
         if let Some(offset) = job.offset {
             self.cursor.advance(offset, !runs.is_empty());
         }
@@ -143,11 +155,11 @@ impl<'a> Tracker<'a> {
         if let Some(run) = runs.pop_if(|run| matches!(run.origin, Origin::Written(_))) {
             self.totals.as_written.get_or_insert_default().count(&run);
             self.totals.count_unchecked_invariants(&run);
-            fold_into(&mut runs, run);
+            self.fold_into(&mut runs, run);
         }
         if let Some((run, counts)) = without_faults.zip(self.totals.processes.as_mut()) {
             counts.without_faults += 1;
-            fold_into(&mut runs, run);
+            self.fold_into(&mut runs, run);
         }
         for (index, run) in runs.into_iter().enumerate() {
             if index > 0 && self.is_over() {
@@ -158,6 +170,37 @@ impl<'a> Tracker<'a> {
             self.count_run(run, true);
         }
         self.sample(planner.corpus.features(), false);
+    }
+
+    /// Lets a seed count once although it has an `additional` run. That run replaces the others if it fails.
+    fn fold_into(&mut self, runs: &mut Vec<RunResult>, mut additional: RunResult) {
+        if !additional.failed.is_empty() {
+            for mut replaced in std::mem::replace(runs, vec![additional]) {
+                self.count_work(&mut replaced);
+            }
+            return;
+        }
+        self.count_work(&mut additional);
+        if let Some(first) = runs.first_mut() {
+            first.known.extend(additional.known);
+        }
+    }
+
+    /// A run of the checklist is among the search's runs only if it rules out `valid`. Otherwise it has either completed
+    /// its experiments, or another run repeats them.
+    fn count_checklist_run(&mut self, mut run: RunResult) {
+        self.totals.checklist.count(std::mem::take(&mut run.checklist));
+        if !run.failed.is_empty() || run.is_aborted || run.verdict().1 == Some(Class::Unavailable) {
+            return self.count_run(run, false);
+        }
+        self.totals.known.count_findings(&run.known);
+        self.count_work(&mut run);
+    }
+
+    /// Counts the operations and the faults of a run that is not among the search's runs.
+    fn count_work(&mut self, run: &mut RunResult) {
+        self.totals.count_work(&mut run.measured);
+        self.coverage.add(&run.measured.coverage);
     }
 
     fn count_run(&mut self, mut run: RunResult, is_searched: bool) {
@@ -244,15 +287,5 @@ impl<'a> Tracker<'a> {
         let (totals, corpus) = self.snapshot(corpus);
         let Tracker { examples, coverage, samples, block_samples, first_unknown, failure, .. } = self;
         Searched { totals, examples, corpus, coverage, samples, block_samples, first_unknown, failure }
-    }
-}
-
-/// Lets a seed count once although it has an `additional` run. That run replaces the others if it fails.
-fn fold_into(runs: &mut Vec<RunResult>, additional: RunResult) {
-    if !additional.failed.is_empty() {
-        *runs = vec![additional];
-    } else if let Some(first) = runs.first_mut() {
-        first.known.extend(additional.known);
-        add_counts(&mut first.measured.excused_exits, additional.measured.excused_exits);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use duress_fault::Kind;
 use duress_hunt::guided::Recipe;
@@ -13,7 +13,7 @@ use super::corpus::CorpusDirectory;
 use super::executor::HuntExecutor;
 use super::machines::MachineExecutor;
 use super::seeds::{self, SeedStore};
-use super::{FinishedHunt, HuntEvent, HuntOptions, HuntRequest, Notify, Resume, Search, search_seed, store};
+use super::{FinishedHunt, HuntEvent, HuntOptions, HuntRequest, Notify, Overtime, Resume, Search, search_seed, store};
 use crate::{Engine, Failure, Interrupt, Interruption, RunDir, files, scenario};
 
 /// A validated hunt that is ready to run.
@@ -121,6 +121,17 @@ impl<'a> Hunt<'a> {
         self.runs
     }
 
+    /// The time limit of the search. Its default grows with the checklist.
+    pub fn time_limit(&self) -> Option<Duration> {
+        let default = self.request.time_limit().map(|limit| limit.max(self.executor.min_default_time()));
+        self.request.options.time.or(default)
+    }
+
+    /// The time by which the hunt can outlast that limit.
+    pub fn overtime(&self) -> Overtime {
+        self.executor.overtime()
+    }
+
     /// The maximum number of runs at once.
     pub fn jobs(&self) -> usize {
         self.executor.jobs()
@@ -156,12 +167,13 @@ impl<'a> Hunt<'a> {
         let open = |folder| CorpusDirectory::open(engine, folder, &self.scenario, &format);
         let (corpus, stored) = options.corpus.as_deref().map(open).transpose()?.unzip();
 
-        let is_overdue = || request.time_limit().is_some_and(|limit| began.elapsed() > limit.saturating_add(GRACE));
+        let time_limit = self.time_limit();
+        let is_overdue = || time_limit.is_some_and(|limit| began.elapsed() > limit.saturating_add(GRACE));
         let divergence = executor.check_determinism(base, &is_overdue);
         earlier.0.nondeterministic_seed = earlier.0.nondeterministic_seed.or(divergence.as_ref().map(|_| base));
         let search = SearchOptions {
             runs: self.runs,
-            time: request.time_limit(),
+            time: time_limit,
             began,
             jobs: executor.jobs(),
             keep_going: options.keep_going,

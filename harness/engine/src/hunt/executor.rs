@@ -43,6 +43,16 @@ pub enum HuntEvent<'a> {
 /// Receives events, on any thread.
 pub type Notify<'a> = &'a (dyn Fn(HuntEvent<'_>) + Sync);
 
+/// The time by which a hunt can outlast the limit of its search.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Overtime {
+    /// For the runs that are in progress at the limit.
+    pub search: Duration,
+    /// For shrinking and repeating each finding.
+    pub finding: Duration,
+}
+
 /// A shrunk finding, with the typed form of one in state machines.
 pub(super) type Investigation = (FindingRecord, Option<Finding>);
 
@@ -61,6 +71,14 @@ pub(super) trait HuntExecutor: Executor {
 
     /// The kinds of faults that varied runs have beside the scenario's.
     fn additional_faults(&self) -> Vec<Kind>;
+
+    /// The time that a search without a limit from the user has at least.
+    fn min_default_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// The time by which the hunt can outlast the limit of its search.
+    fn overtime(&self) -> Overtime;
 
     /// The format of the hunt's derived cases.
     fn case_format(&self) -> CaseFormat<'_>;

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use duress_fault::Kind;
 use duress_hunt::guided::{CaseFormat, can_guide};
 use duress_hunt::{
-    Capabilities, CaseSize, Divergence, Example, Executor, ExtraFaults, FindingRecord, KeptRun, Machines, Origin,
-    Property, Repro, Shrunk, Totals, Worker, budget_of, check_run, coverage,
+    Capabilities, CaseSize, Divergence, Example, Executor, ExtraFaults, FindingRecord, GRACE, KeptRun, Machines,
+    Origin, Property, Repro, Shrunk, Totals, Worker, budget_of, check_run, coverage,
 };
 use duress_scenario::Scenario;
 
 use super::executor::{HuntExecutor, Investigation, tuned};
-use super::{Finding, HuntOptions};
+use super::{Finding, HuntOptions, Overtime};
 use crate::scenario::fault_model_caveat;
 use crate::simulation::simulator;
 use crate::{Engine, Failure, assemble, program, replay};
@@ -154,6 +154,11 @@ impl HuntExecutor for MachineExecutor<'_> {
 
     fn additional_faults(&self) -> Vec<Kind> {
         self.machines.extras.kinds.clone()
+    }
+
+    fn overtime(&self) -> Overtime {
+        // A run and its check get that time each.
+        Overtime { search: GRACE * 2, finding: self.shrink.saturating_add(budget_of(&self.machines.scenario).time) }
     }
 
     fn case_format(&self) -> CaseFormat<'_> {

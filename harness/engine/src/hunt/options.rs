@@ -38,7 +38,7 @@ impl FromStr for Search {
 /// The limits and outputs of a hunt. By default it stops at the first violation or after a minute, and uses no files.
 #[derive(Clone, Debug)]
 pub struct HuntOptions {
-    /// The maximum number of runs. A random search counts their seeds up from the scenario's.
+    /// The maximum number of runs, beside those of the checklist. A random search counts their seeds up from the scenario's.
     pub seeds: Option<u64>,
     /// The kind of search. Default: random with `seeds` or a script of faults, and guided otherwise.
     pub search: Option<Search>,
@@ -168,7 +168,7 @@ impl HuntRequest {
         }
     }
 
-    /// The time limit of the search, with its default.
+    /// The time limit of the search, with its default. A long checklist [extends](super::Hunt::time_limit) the default.
     pub fn time_limit(&self) -> Option<Duration> {
         let default = Duration::from_secs(if self.backend.is_some() { 600 } else { 60 });
         self.options.time.or(self.options.seeds.is_none().then_some(default))

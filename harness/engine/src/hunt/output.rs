@@ -118,6 +118,9 @@ pub struct RealHuntRow {
     pub undecided: Vec<UndecidedRow>,
     /// The number of injected faults of each kind.
     pub faults: BTreeMap<SmolStr, u64>,
+    /// Whether each experiment of the checklist is done, by fault and victim.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub checklist: BTreeMap<SmolStr, BTreeMap<SmolStr, bool>>,
     /// The number of basic blocks that simulated native programs reached.
     pub blocks_reached: Option<u64>,
     /// The number of basic blocks in those programs and their libraries.
@@ -287,6 +290,7 @@ impl FinishedHunt {
             infrastructure: counts.infrastructure,
             undecided: totals.undecided.iter().map(undecided).collect(),
             faults: counts.faults.clone(),
+            checklist: totals.checklist.experiments.clone(),
             blocks_reached: counts.blocks.map(|(reached, _)| reached),
             blocks_known: counts.blocks.map(|(_, known)| known),
             events: counts.events.0.clone(),

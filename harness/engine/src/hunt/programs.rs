@@ -7,6 +7,7 @@
 mod assumptions;
 mod blocks;
 mod candidates;
+mod checklist;
 mod clock;
 mod cluster;
 mod determinism;
@@ -37,6 +38,7 @@ mod sizes;
 mod swarm;
 #[cfg(test)]
 mod tests;
+mod time_limits;
 mod trials;
 mod variables;
 mod window;

@@ -85,6 +85,17 @@ pub enum BatchEvent<'a> {
     },
 }
 
+/// The runs of a batch that are checked as [varied](Scope::Varied) ones, because a hunt has invented their faults.
+#[derive(Clone)]
+pub(crate) enum Varied {
+    None,
+    /// Those with a script. The user has written a plan.
+    Scripts,
+    /// Those with other faults than the user has written.
+    AllBut(Faults),
+    All,
+}
+
 /// Runs scenarios on one backend, several at a time.
 #[derive(Clone)]
 pub struct Batch<'a> {
@@ -93,10 +104,9 @@ pub struct Batch<'a> {
     out: PathBuf,
     jobs: Option<usize>,
     keep: Keep,
-    /// The faults as the user wrote them, if a hunt invents others.
-    written: Option<Faults>,
-    /// Whether every run is a varied one, whatever its faults.
-    is_all_varied: bool,
+    varied: Varied,
+    /// After this time no run starts, and simulations are abandoned. The batch shares it with its clones.
+    deadline: Arc<Mutex<Option<Instant>>>,
     surroundings: Surroundings,
     admission: Arc<Admission>,
     active: Arc<ActiveRuns>,
@@ -117,8 +127,8 @@ impl<'a> Batch<'a> {
             out: out.into(),
             jobs,
             keep,
-            written: None,
-            is_all_varied: false,
+            varied: Varied::None,
+            deadline: Arc::default(),
             surroundings: Surroundings::default(),
             admission: Arc::new(Admission::new(jobs.is_none() && backend.name() != SIM)),
             active,
@@ -138,20 +148,34 @@ impl<'a> Batch<'a> {
         Batch { hunt: Some(hunt), ..self }
     }
 
-    /// The batch that checks runs with other faults than these as [varied](Scope::Varied) ones.
-    pub(crate) fn varying(self, written: Option<Faults>) -> Batch<'a> {
-        Batch { written, ..self }
+    /// The batch that checks these runs as varied ones.
+    pub(crate) fn varying(self, varied: Varied) -> Batch<'a> {
+        Batch { varied, ..self }
+    }
+
+    /// Sets the time after which no run starts, and at which simulations are abandoned.
+    pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
+        *lock(&self.deadline) = deadline;
+    }
+
+    fn is_late(&self) -> bool {
+        lock(&self.deadline).is_some_and(|deadline| Instant::now() >= deadline)
     }
 
     /// The batch for the runs near a repro of `anomaly`. They are varied, so they need not verify every fault or keep to the
     /// scenario's limits, unless a limit is the anomaly.
     pub(crate) fn near(self, anomaly: &Anomaly) -> Batch<'a> {
-        Batch { written: None, is_all_varied: !Property::from_name(&anomaly.checker).is_limit(), ..self }
+        self.varying(if Property::from_name(&anomaly.checker).is_limit() { Varied::None } else { Varied::All })
     }
 
     /// Whether a run of `scenario` need not verify its faults, because a hunt has invented them.
     pub(crate) fn is_varied(&self, scenario: &Scenario) -> bool {
-        self.is_all_varied || self.written.as_ref().is_some_and(|written| *written != scenario.faults)
+        match &self.varied {
+            Varied::None => false,
+            Varied::Scripts => matches!(scenario.faults, Faults::Scripted(_)),
+            Varied::AllBut(written) => *written != scenario.faults,
+            Varied::All => true,
+        }
     }
 
     pub(crate) fn engine(&self) -> &Engine {
@@ -211,7 +235,7 @@ impl<'a> Batch<'a> {
 
     /// Calls `work`, provided that it is still `wanted` when the machine has room for another cluster.
     pub(crate) fn admit(&self, wanted: &dyn Fn() -> bool, work: &mut dyn FnMut()) {
-        if let Some(_permit) = self.admission.wait(&|| !self.is_stopped() && wanted()) {
+        if let Some(_permit) = self.admission.wait(&|| !self.is_stopped() && !self.is_late() && wanted()) {
             work();
         }
     }
@@ -279,7 +303,8 @@ impl<'a> Batch<'a> {
         BatchRun { outcome: Err(Failure::Interrupted(message)), ..run }
     }
 
-    /// Repeats a simulated run of `scenario` in isolation, unless that is needless. Returns the run that stands.
+    /// Repeats a simulated run of `scenario` in isolation, unless that is needless. Returns the run that stands, which
+    /// is still unconfirmed if the repetition was overdue.
     pub(crate) fn confirm(
         &self,
         scenario: &Scenario,
@@ -290,7 +315,8 @@ impl<'a> Batch<'a> {
             return run;
         };
         let first = FirstResult::of(&run.outcome);
-        let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(first));
+        let is_abandoned = &|| is_overdue() || self.is_late();
+        let repetition = self.supervise(scenario, directory, is_overdue, &|launch| launch.confirm(first, is_abandoned));
         let elapsed = run.elapsed + began.elapsed();
         let run = match repetition {
             Ok(Repetition::Kept(confirmation)) => {
@@ -319,7 +345,8 @@ impl<'a> Batch<'a> {
             scope.spawn(move || {
                 while is_simulated && ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                     let runs = lock(&active.runs);
-                    let overdue = runs.iter().filter(|(own, _)| own.starts_with(path) && is_overdue());
+                    let overdue =
+                        runs.iter().filter(|(own, _)| own.starts_with(path) && (is_overdue() || self.is_late()));
                     overdue.for_each(|(_, run)| _ = run.interrupt());
                 }
             });

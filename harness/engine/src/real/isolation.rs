@@ -80,12 +80,14 @@ pub(super) fn is_suspect(directory: &RunDir, checked: &Result<RunResults, Failur
 }
 
 /// Repeats the run in `directory` with `run`. If the two differ, moves the files of the isolated run there, and returns
-/// the result of `run`. An interrupted repetition confirms nothing, so it counts as different.
+/// the result of `run`. An interrupted repetition confirms nothing, so it counts as different. If it `is_abandoned` for
+/// lack of time, the first run stands, and so does its violation.
 pub(super) fn repeat<T>(
     engine: &Engine,
     directory: &RunDir,
     first: FirstResult,
     surroundings: &Surroundings,
+    is_abandoned: &dyn Fn() -> bool,
     run: impl Fn(&RunDir) -> Result<T, Failure>,
 ) -> Result<Repetition<T>, Failure> {
     let failed = |e| Failure::infrastructure("cannot repeat the run in isolation", e);
@@ -99,7 +101,12 @@ pub(super) fn repeat<T>(
         run(&repetition).map(|result| (result, ending(&repetition)))
     };
     let discard = || fs::remove_dir_all(&path).map_err(failed);
-    let (mut result, isolated) = isolate()?;
+    let unconfirmed = || discard().map(|()| Repetition::Kept(Confirmation::Missing));
+    let attempt = isolate();
+    if is_abandoned() {
+        return unconfirmed();
+    }
+    let (mut result, isolated) = attempt?;
     if isolated.is_some() {
         if ending(directory) == isolated {
             event_stream::take_over(&RunDir::open(&path).map_err(failed)?, directory);
@@ -114,7 +121,11 @@ pub(super) fn repeat<T>(
         }
         if first == FirstResult::Failed {
             discard()?;
-            let (second_result, second) = isolate()?;
+            let attempt = isolate();
+            if is_abandoned() {
+                return unconfirmed();
+            }
+            let (second_result, second) = attempt?;
             if second.is_some() && second != isolated {
                 engine.warn(
                     "note: the failure cannot be replayed exactly, because a program has an input that the simulator \

@@ -76,7 +76,7 @@ pub fn execute(
     let first = FirstResult::of(&execution.checked);
     if execution.confirmation == Confirmation::Missing
         && (first == FirstResult::Failed || isolation::is_suspect(directory, &execution.checked))
-        && let Repetition::Replaced(isolated) = launch.confirm(first)?
+        && let Repetition::Replaced(isolated) = launch.confirm(first, &|| false)?
     {
         execution = isolated;
     }
@@ -127,9 +127,13 @@ impl Launch<'_> {
     }
 
     /// Repeats a finished run in isolation, and checks the repetition if it replaces the run.
-    pub(super) fn confirm(&self, first: FirstResult) -> Result<Repetition<Execution>, Failure> {
+    pub(super) fn confirm(
+        &self,
+        first: FirstResult,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<Repetition<Execution>, Failure> {
         let run = |repetition: &RunDir| self.run_controller(repetition).inspect(|(_, stops)| _ = stops.finished());
-        match isolation::repeat(self.engine, self.directory, first, self.surroundings, run)? {
+        match isolation::repeat(self.engine, self.directory, first, self.surroundings, is_abandoned, run)? {
             Repetition::Kept(confirmation) => Ok(Repetition::Kept(confirmation)),
             Repetition::Replaced(ended) => self.check(ended, Confirmation::Replaced).map(Repetition::Replaced),
         }

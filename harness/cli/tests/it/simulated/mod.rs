@@ -3,6 +3,7 @@
 mod aiming;
 mod applications;
 mod bundles;
+mod checklist;
 mod commands;
 mod conformance;
 mod container_limits;

@@ -33,6 +33,9 @@ struct Line {
     /// The length of a round. Absent if there is only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     round: Option<Span>,
+    /// Whether the seed leaves the scenario's size, settings and workloads alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    unvaried: bool,
     schedule: Vec<TimedRow>,
 }
 
@@ -96,6 +99,7 @@ impl<'a> CaseFormat<'a> {
             genes: if let Root::Blank { genes, .. } = recipe.root { Some(genes) } else { None },
             duration: Span(recipe.time),
             round: recipe.round.map(Span),
+            unvaried: recipe.is_unvaried,
             schedule: recipe.schedule.iter().map(repro::write_timed).collect(),
         };
         serde_json::to_string(&line).expect("a schedule can be written as JSON")
@@ -165,7 +169,7 @@ impl<'a> CaseFormat<'a> {
             Some(timed) => {
                 Err(format!("the schedule has a {:#} fault, which is not among the hunt's faults", timed.fault.kind()))
             }
-            None => Ok(Recipe { root, time, schedule, round }),
+            None => Ok(Recipe { root, time, schedule, round, is_unvaried: line.unvaried }),
         }
     }
 

@@ -57,7 +57,7 @@ impl Start {
 
     fn recipe(&self, mut schedule: Vec<TimedFault>) -> Recipe {
         schedule.sort_by_key(|timed| (timed.at, timed.number));
-        Recipe { root: self.root, time: self.case.scenario.time, schedule, round: None }
+        Recipe { root: self.root, time: self.case.scenario.time, schedule, round: None, is_unvaried: false }
     }
 }
 

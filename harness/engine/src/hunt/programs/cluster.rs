@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use duress_checker_api::text::without_numbers;
 use duress_checker_api::{Class, Verdict};
@@ -26,6 +26,7 @@ use super::experience::RunCost;
 use super::features::RunRecords;
 use super::outcome::RunOutcome;
 use super::races::{self, RaceSearch};
+use super::time_limits::MAX_REPETITION;
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
 use crate::check::{failed_checks, masked};
@@ -138,19 +139,27 @@ impl<'a> ClusterRunner<'a> {
         if let (Some(races), Some(record)) = (&self.races, &mut run.simulation) {
             lock(races).add_record(scenario, record);
         }
-        let (mut failed, had_coverage) = (self.violations(scenario, &run), has_breakpoints(&run));
+        // The search's time limit does not apply, or else a hunt could end as valid after it has seen a violation.
+        let began = Instant::now();
+        let is_overdue = &|| began.elapsed() > MAX_REPETITION;
+        let mut failed = self.violations(scenario, &run, is_overdue);
+        let had_coverage = has_breakpoints(&run);
         let is_searched = matches!(purpose, Purpose::Regression | Purpose::Search);
         let is_new = |check: &FailedCheck| !lock(&self.confirmed).contains_key(&check.anomaly());
         let is_suspect = if failed.is_empty() { run.is_suspect() } else { failed.iter().any(is_new) };
         if is_searched && is_suspect && run.confirmation == Confirmation::Missing {
-            // The time limit does not apply, or else a hunt could end as valid after it has seen a violation.
-            run = self.batch.confirm(scenario, run, &|| false);
-            if !matches!(run.confirmation, Confirmation::Confirmed | Confirmation::Unrepeatable) {
-                failed = self.violations(scenario, &run);
+            run = self.batch.confirm(scenario, run, is_overdue);
+            if run.confirmation == Confirmation::Replaced || run.outcome.is_err() {
+                failed = self.violations(scenario, &run, is_overdue);
             }
         }
         let is_replaced = run.confirmation == Confirmation::Replaced;
-        let outcome = self.summarize(scenario, run, failed, purpose)?;
+        let lacks_control = self.batch.is_simulated() && failed.is_empty() && is_overdue();
+        let mut outcome = self.summarize(scenario, run, failed, purpose)?;
+        if lacks_control {
+            let reason = "The run had to be compared with one without faults, which was abandoned after two minutes.";
+            outcome.undecided.get_or_insert(Undecided::new(Class::Inconclusive, reason));
+        }
         match (is_replaced, had_coverage) {
             (true, true) => self.end_coverage(),
             (true, false) => self.isolate(),
@@ -232,7 +241,7 @@ impl<'a> ClusterRunner<'a> {
     }
 
     /// The violations of a run: those of its checkers, and in a simulation that of liveness.
-    fn violations(&self, scenario: &Scenario, run: &BatchRun) -> Vec<FailedCheck> {
+    fn violations(&self, scenario: &Scenario, run: &BatchRun, is_overdue: IsOverdue<'_>) -> Vec<FailedCheck> {
         let Ok(checked) = &run.outcome else { return Vec::new() };
         let mut failed = failed_checks(&checked.decision);
         let may_stall = self.batch.is_simulated() && !checked.interrupted && is_reported(&checked.results);
@@ -240,7 +249,12 @@ impl<'a> ClusterRunner<'a> {
         let control = || {
             let mut calm = Scenario { faults: Faults::None, ..scenario.clone() };
             calm.limits.heal = None;
-            self.batch.launch(&calm, RunDir::HUNT_RUNS, None, &|| false)
+            let mut control = self.batch.launch(&calm, RunDir::HUNT_RUNS, None, is_overdue);
+            // The start of a run does not show that the rest would have been calm.
+            if control.outcome.as_ref().is_ok_and(|checked| checked.interrupted) {
+                control.outcome = Err(Failure::Interrupted("the control run was abandoned".into()));
+            }
+            control
         };
         if let Some(outage) = may_stall.then(|| liveness::examine(run, &history, scenario, &control)).flatten() {
             failed = failed_checks(&masked(checked.decision.clone().with(outage), &checked.mask));

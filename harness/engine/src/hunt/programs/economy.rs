@@ -65,6 +65,16 @@ pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scena
     scenario
 }
 
+/// The scenario with all of its workloads at a steady rate, which is typical of the varied runs.
+pub(super) fn steady(scenario: &Scenario, tuning: &Tuning) -> Scenario {
+    let mut scenario = without_service_limits(scenario);
+    if scenario.steps.is_empty() {
+        let full = scenario.workload.rate().unwrap_or(UNLIMITED_RATE);
+        scenario.workload.set_rate(Some(tuning.min_rate.midpoint(tuning.max_rate).max(1.0).min(full)));
+    }
+    scenario
+}
+
 /// Whether there are several workloads, and each can run alone. Steps, checkers and faults on a lock's holder may need a
 /// particular one.
 pub(super) fn is_separable(Scenario { workload, steps, checkers, .. }: &Scenario) -> bool {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use duress_checker_api::Class;
 use duress_deploy_api::{Backend, FaultFamily};
 use duress_fault::Kind;
+use duress_hunt::checklist::{Checklist, Experiment};
 use duress_hunt::guided::{CaseFormat, Recipe};
 use duress_hunt::{
     Capabilities, Control, Divergence, Example, Executor, FindingRecord, Origin, ProcessCounts, Purpose, RunResult,
@@ -25,9 +26,9 @@ use super::swarm::{Swarm, recipe_of};
 use super::trials::Trials;
 use super::{determinism, economy, implied, races, settings};
 use crate::hunt::executor::{HuntExecutor, Investigation, tuned};
-use crate::hunt::{HuntRequest, Notify, Search, seeds};
+use crate::hunt::{HuntRequest, Notify, Overtime, Search, seeds};
 use crate::real::pool::lock;
-use crate::real::{self, Batch, Keep};
+use crate::real::{self, Batch, Keep, Varied};
 use crate::{Engine, Failure, Interrupt, RunDir, SIM, scenario};
 
 const JOURNAL: &str = "runs.jsonl";
@@ -38,6 +39,7 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     pub(super) notify: Notify<'a>,
     pub(super) backend: &'a dyn Backend,
     pub(super) swarm: Swarm,
+    pub(super) checklist: Checklist,
     jobs: usize,
     pub(super) journal: Mutex<Journal>,
     /// The hunt's directory, and the runner that stores its runs there.
@@ -65,6 +67,8 @@ impl<'a> ProgramExecutor<'a> {
         let backend = real::backend(engine, backend)?;
         let also = request.options.also.as_deref();
         let mut swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
+        // The kinds that the hunt adds by itself are left to the search.
+        let checklist = Checklist::new(&swarm.base);
         let can_seek_races = backend.name() == SIM && request.options.search != Some(Search::Random);
         if swarm.races == Races::Requested && !can_seek_races {
             return Err(Failure::Usage("--also preempt needs `--backend sim` and a guided search".into()));
@@ -91,6 +95,7 @@ impl<'a> ProgramExecutor<'a> {
             notify,
             backend,
             swarm,
+            checklist,
             jobs,
             journal,
             opened: None,
@@ -141,15 +146,15 @@ impl<'a> ProgramExecutor<'a> {
         (self.swarm.is_simulated && self.request.options.time.is_none()).then(|| default_run_limit(scenario.time))
     }
 
-    fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
+    pub(super) fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
         let (scenario, started, result) = (self.scenario(&origin), Cell::new(false), Cell::new(None));
         if let Some(error) = self.swarm.sized(origin.seed()).rejected.get() {
             let warning = "warning: some varied runs are not valid scenarios, so they run without that variation";
             self.rejection_warning.call_once(|| self.engine.warn(&format!("{warning}: {error}")));
         }
-        // Runs as written and runs without faults last longer than the others.
-        let is_long =
-            matches!(origin, Origin::Written(_)) || (origin.recipe().is_some() && scenario.faults == Faults::None);
+        // Runs as written, runs without faults and those of the checklist last longer than the others.
+        let is_long = matches!(origin, Origin::Written(_))
+            || origin.recipe().is_some_and(|recipe| recipe.is_unvaried() || scenario.faults == Faults::None);
         // A run for races costs far more than a usual one, so it must neither be compared with those nor plan their rounds.
         let seeks_races = races::is_race_run(&scenario);
         let (is_varied, rounds) = (self.swarm.is_simulated && !is_long && !seeks_races, scenario.rounds().count());
@@ -166,7 +171,7 @@ impl<'a> ProgramExecutor<'a> {
             control.purpose,
             &scenario,
             control.attempt,
-            (&wanted, &|| control.is_overdue() || is_runaway()),
+            (&wanted, &|| control.is_overdue() || control.is_needless() || is_runaway()),
             &|outcome| {
                 control.report_violations(&outcome.failed);
                 let mut experience = lock(&self.experience);
@@ -225,14 +230,15 @@ fn runaway(origin: Origin, was_compared: bool) -> RunResult {
 impl Worker for &ProgramExecutor<'_> {
     fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
         let derived = |recipe: Recipe| Origin::Derived(Arc::new(recipe));
-        let origin = match task {
-            Task::Run(origin) => origin.clone(),
-            Task::WithoutFaults => derived(Recipe::new(control.seed.0, self.swarm.base.time, Vec::new())),
-            Task::Repeat(recipe) => derived(self.fitted(recipe, control)),
-            Task::Fresh(_) => self.informed(control).map_or(Origin::Seed(control.seed.0), derived),
+        let run = |origin: Origin| Vec::from_iter(self.run(origin, control));
+        let results = match task {
+            Task::Run(origin) => run(origin.clone()),
+            Task::WithoutFaults => run(derived(Recipe::new(control.seed.0, self.swarm.base.time, Vec::new()))),
+            Task::Checklist(experiments) => self.run_experiments(experiments, control),
+            Task::Repeat(recipe) => run(derived(self.fitted(recipe, control))),
+            Task::Fresh(_) => run(self.informed(control).map_or(Origin::Seed(control.seed.0), derived)),
             Task::Branch(_) => unreachable!("processes have no snapshots"),
         };
-        let results = Vec::from_iter(self.run(origin, control));
         lock(&self.opened().1.misconfigured).as_ref().map_or(Ok(results), |failure| Err(failure.to_string()))
     }
 }
@@ -258,6 +264,10 @@ impl Executor for ProgramExecutor<'_> {
             || self.swarm.extra.is_some()
             || settings::declared(&self.swarm.base.target).next().is_some();
         Capabilities { is_exact, has_snapshots: false, aims_faults: false, variation: varies.then_some(variation) }
+    }
+
+    fn experiments(&self) -> &[Experiment] {
+        &self.checklist.experiments
     }
 
     fn worker(&self) -> Box<dyn Worker + '_> {
@@ -291,6 +301,14 @@ impl HuntExecutor for ProgramExecutor<'_> {
         }
         kinds.retain(|kind| !own.contains(kind));
         kinds
+    }
+
+    fn min_default_time(&self) -> Duration {
+        self.checklist_allowance()
+    }
+
+    fn overtime(&self) -> Overtime {
+        self.max_overtime()
     }
 
     fn case_format(&self) -> CaseFormat<'_> {
@@ -328,9 +346,11 @@ impl HuntExecutor for ProgramExecutor<'_> {
         let invents_faults = self.swarm.has_implied_faults
             || self.swarm.races != Races::Never
             || (self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults);
-        let batch = batch
-            .of_hunt(self.request.progress.clone())
-            .varying(invents_faults.then(|| self.swarm.written.faults.clone()));
+        let batch = batch.of_hunt(self.request.progress.clone()).varying(match &self.swarm.written.faults {
+            written if invents_faults => Varied::AllBut(written.clone()),
+            _ if self.checklist.experiments.is_empty() => Varied::None,
+            _ => Varied::Scripts,
+        });
         let (time_limit, writer) = (self.request.time_limit(), self.swarm.writer.as_ref());
         let mut runner = ClusterRunner::new(self.engine, batch).searching(directory, time_limit, writer);
         runner.races = (self.swarm.races != Races::Never).then(Mutex::default);
@@ -358,6 +378,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
     }
 
     fn investigate(&self, example: &Example) -> Option<Investigation> {
+        self.opened().1.batch.set_deadline(Instant::now().checked_add(self.max_overtime().finding));
         Some((self.finding(example, true)?, None))
     }
 

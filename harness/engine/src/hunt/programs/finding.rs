@@ -17,6 +17,7 @@ use super::outcome::RunOutcome;
 use super::pin::schedule;
 use super::settings;
 use super::shrink::{Shrinker, ShrunkRun};
+use super::time_limits::MAX_HARDENING;
 use super::trials::Trials;
 use crate::hunt::HuntEvent;
 use crate::program_sim::{self, SimulationOptions};
@@ -25,9 +26,7 @@ use crate::real::pool::lock;
 use crate::replay::{Rate, ReproHeader, TargetOrigin, runs_programs};
 use crate::{RunDir, RunResults, SIM, check, counterexample, event_stream};
 
-/// The limit on the time for making a simulated repro robust and for measuring its rate.
-const MAX_HARDENING: Duration = Duration::from_secs(60);
-/// That measurement waits for this many failing runs for each rerun of `--confirm`.
+/// The measurement of a simulated repro's rate waits for this many failing runs for each rerun of `--confirm`.
 const HITS_PER_RERUN: u32 = 4;
 
 /// The reruns of a shrunk scenario.
@@ -255,8 +254,8 @@ impl ProgramExecutor<'_> {
             None => format!("None of {} nearby runs fails, so a fix cannot be checked; raise --shrink.", rate.runs),
         });
         let written = matches!(origin, Origin::Written(_)).then(|| "The run is the scenario as written.".into());
-        let doubt = "An isolated run has confirmed this kind of violation, but not this run; `replay` does.";
-        let doubt = shrunk.outcome.is_unconfirmed.then(|| doubt.into());
+        let doubt =
+            shrunk.outcome.is_unconfirmed.then(|| "No isolated run has confirmed this run; `replay` does.".into());
         let lines = [format!("{result} ({runs}).{end}"), rate];
         let settings = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
         let settings = (!settings.is_empty()).then(|| format!("With {}.", settings.join(", ")));

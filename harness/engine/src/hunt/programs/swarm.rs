@@ -196,12 +196,19 @@ impl Swarm {
         };
         let mut faults = recipe.schedule().to_vec();
         faults.sort_by_key(|timed| timed.number);
+        let lengths = (recipe.time(), recipe.round());
+        if recipe.is_unvaried() {
+            let own = Scenario { seed: Some(seed), ..self.base.clone() };
+            let loaded = if self.is_simulated { economy::steady(&own, &self.tuning) } else { own };
+            let unvaried = self.complete(loaded, in_order(faults), lengths, &[], plugins);
+            return unvaried.unwrap_or_else(|| self.draw(seed, plugins));
+        }
         let loaded = if races::only_preempts(&faults) { swarm.contended(seed) } else { swarm.with_load(seed) };
         let faults = match recipe.round() {
             Some(_) if faults.is_empty() => swarm.faults_of(seed).0,
             _ => in_order(faults),
         };
-        let derived = swarm.complete(loaded, faults, (recipe.time(), recipe.round()), plugins);
+        let derived = swarm.complete(loaded, faults, lengths, &settings::draw(&swarm.base.target, seed), plugins);
         derived.unwrap_or_else(|| self.draw(seed, plugins))
     }
 
@@ -209,7 +216,8 @@ impl Swarm {
     pub(super) fn draw(&self, seed: u64, plugins: &PluginCatalog<'_>) -> Scenario {
         let swarm = self.sized(seed);
         let (faults, time) = swarm.faults_of(seed);
-        let varied = swarm.complete(swarm.with_load(seed), faults, (time, swarm.base.limits.round), plugins);
+        let settings = settings::draw(&swarm.base.target, seed);
+        let varied = swarm.complete(swarm.with_load(seed), faults, (time, swarm.base.limits.round), &settings, plugins);
         varied.unwrap_or_else(|| Scenario { seed: Some(seed), ..swarm.base.clone() })
     }
 
@@ -283,12 +291,13 @@ impl Swarm {
         races::contended(&Scenario { seed: Some(seed), ..self.base.clone() }, Seed(seed).derive("load"))
     }
 
-    /// The scenario of a seed with these faults, this length and this length of its rounds.
+    /// The scenario of a seed with these faults, this length, this length of its rounds and these settings.
     fn complete(
         &self,
         loaded: Scenario,
         faults: Faults,
         (time, round): (Duration, Option<Duration>),
+        settings: &[Override],
         plugins: &PluginCatalog<'_>,
     ) -> Option<Scenario> {
         let mut scenario = Scenario { faults, time, ..loaded };
@@ -296,8 +305,7 @@ impl Swarm {
         scenario.steps.retain(|step| step.at < time);
         // Healing only a quorum injects faults of its own.
         scenario.limits.heal.take_if(|_| scenario.faults == Faults::None && self.base.faults != Faults::None);
-        let settings = settings::draw(&scenario.target, scenario.seed.unwrap_or_default());
-        reparse(&scenario, &settings, plugins).inspect_err(|error| _ = self.rejected.set(error.to_string())).ok()
+        reparse(&scenario, settings, plugins).inspect_err(|error| _ = self.rejected.set(error.to_string())).ok()
     }
 
     /// The plan of a simulated run, and the input of its script.

@@ -39,8 +39,10 @@ impl<'a> HuntShard<'a> {
     ) -> Result<HuntShard<'a>, Failure> {
         let seeds = file.shard().seeds(scenario.seed.unwrap_or_default(), request.options.seeds)?;
         let (length, limit) = (seeds.end - seeds.start, request.time_limit());
-        let fits =
-            |totals: &Totals| totals.runs <= length + 1 && totals.processes.is_some() == request.backend.is_some();
+        let fits = |totals: &Totals| {
+            totals.runs.saturating_sub(totals.checklist.runs) <= length + 1
+                && totals.processes.is_some() == request.backend.is_some()
+        };
         let earlier = match resumed.map(|state| state.result) {
             Some(Payload::Hunt(totals)) if fits(&totals) => Some(totals),
             Some(_) => return Err(file.unresumable("the results are not those of this hunt")),

@@ -1,0 +1,195 @@
+//! The obvious experiments for a scenario, with which every hunt of processes starts.
+//!
+//! A real stack gets only a few runs in a minute, so a search cannot be trusted to reach them by chance. Each kind of fault
+//! in the plan hits each node alone and all nodes at once, for longer than the clients wait. No experiment has a victim that
+//! the plan does not allow.
+
+mod progress;
+mod victims;
+
+use std::time::Duration;
+
+use duress_core::seed::Seed;
+use duress_fault::{Effect, Fault, Grudge, Kind, On, Plan, Selector, Sides, TimedFault};
+use duress_scenario::{Faults, Scenario};
+use smol_str::SmolStr;
+
+pub use self::progress::{ChecklistProgress, ChecklistRun};
+use self::victims::Victims;
+use crate::recipe::root::MIN_TIME;
+
+/// The kinds whose damage only shows when the second one follows on the same node.
+const PAIRS: [(Kind, Kind); 3] =
+    [(Kind::SyncFails, Kind::PowerLoss), (Kind::SyncLies, Kind::PowerLoss), (Kind::FullDisk, Kind::Crash)];
+/// The timeout that is assumed for the user's own tests, whose clients are unknown.
+const TIMEOUT_OF_TESTS: Duration = Duration::from_secs(5);
+/// A fault outlasts the clients' timeout by this factor, so that it also meets their next attempt.
+const TIMEOUTS_PER_FAULT: f64 = 1.5;
+/// In a short scenario, the faults may take at most this share of the time.
+const MAX_FAULT_SHARE: f64 = 0.7;
+/// The range of the share of an experiment's rest that comes before its faults. It varies, or else every fault would meet a
+/// periodic task in the same phase.
+const LEAD: (f64, f64) = (0.6, 0.9);
+
+/// The name of an experiment in output and in stored totals.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExperimentName {
+    /// The kind of fault, such as "kill".
+    pub fault: SmolStr,
+    /// The node, the service or the role.
+    pub victim: SmolStr,
+}
+
+/// One entry of a checklist.
+#[derive(Clone, Debug)]
+pub struct Experiment {
+    /// Unique within the checklist.
+    pub name: ExperimentName,
+    /// Each starts when the one before has ended.
+    pub faults: Vec<Fault>,
+}
+
+/// The experiments of a scenario, and their timing.
+#[derive(Clone, Debug, Default)]
+pub struct Checklist {
+    /// Those that hit all nodes come first. Empty unless the faults are random.
+    pub experiments: Vec<Experiment>,
+    /// The time for which the faults of an experiment last, together.
+    hold: Duration,
+    /// The time of an experiment without faults.
+    rest: Duration,
+}
+
+impl Checklist {
+    /// The checklist for a scenario's plan.
+    pub fn new(scenario: &Scenario) -> Checklist {
+        let plan = match &scenario.faults {
+            // The faults of a single test last for all of it.
+            Faults::Planned(plan) if !scenario.workload.runs_single_test() => plan,
+            _ => return Checklist::default(),
+        };
+        let longest = scenario.rounds().length;
+        let hold = whole_millis(hold(scenario, plan).min(longest.mul_f64(MAX_FAULT_SHARE)));
+        let rest = plan.interval.saturating_sub(plan.duration).max(MIN_TIME).min(longest - hold);
+        Checklist { experiments: experiments(scenario, plan), hold, rest: whole_millis(rest) }
+    }
+
+    /// The length of one experiment. It is at most that of the scenario's rounds.
+    pub fn slot(&self) -> Duration {
+        self.hold + self.rest
+    }
+
+    /// The faults of each of these experiments, one slot after the other. They are numbered in order, starting at 1.
+    pub fn script(&self, experiments: &[Experiment], seed: Seed) -> Vec<Vec<TimedFault>> {
+        let mut numbers = 1..;
+        let mut script = Vec::new();
+        for (experiment, slot) in experiments.iter().zip(0_u32..) {
+            let (earliest, latest) = (self.rest.mul_f64(LEAD.0), self.rest.mul_f64(LEAD.1));
+            let lead = seed.derive("checklist").decide(&[slot.into()]).between(earliest, latest);
+            let lasts = whole_millis(self.hold / experiment.faults.len() as u32);
+            let mut at = self.slot() * slot + whole_millis(lead);
+            let mut faults = Vec::new();
+            for (fault, number) in experiment.faults.iter().zip(&mut numbers) {
+                faults.push(TimedFault::fitted(number, at, lasts, fault.clone()));
+                at += lasts;
+            }
+            script.push(faults);
+        }
+        script
+    }
+}
+
+fn whole_millis(time: Duration) -> Duration {
+    Duration::new(time.as_secs(), time.subsec_millis() * 1_000_000)
+}
+
+/// The duration of a fault that outlasts the clients' timeout.
+fn hold(scenario: &Scenario, plan: &Plan) -> Duration {
+    // A longer fault could exceed the bounds on which such a target relies.
+    if scenario.target.facts().synchronous {
+        return plan.duration;
+    }
+    let timeout = if scenario.workload.runs_commands() { TIMEOUT_OF_TESTS } else { scenario.target.attempt_timeout() };
+    plan.duration.max(timeout.mul_f64(TIMEOUTS_PER_FAULT))
+}
+
+fn experiments(scenario: &Scenario, plan: &Plan) -> Vec<Experiment> {
+    let victims = Victims::new(scenario, plan);
+    let kinds = plan.drawable_kinds();
+    let mut all = Vec::new();
+    for kind in kinds.iter().filter(|kind| !kind.is_admin()) {
+        all.extend(on_each_victim(*kind, plan, &victims));
+    }
+    all.sort_by_key(|experiment| experiment.name.victim != victims::ALL_NODES);
+    for (first, second) in PAIRS.into_iter().filter(|(first, second)| kinds.contains(first) && kinds.contains(second)) {
+        all.extend(pair([first, second], plan, &victims));
+    }
+    // These may change the cluster for good, so they come last.
+    for kind in kinds.iter().filter(|kind| kind.is_admin()) {
+        all.extend(administrative(*kind, plan, &victims));
+    }
+    let mut unique: Vec<Experiment> = Vec::new();
+    for experiment in all {
+        if unique.iter().all(|other| other.name != experiment.name) {
+            unique.push(experiment);
+        }
+    }
+    unique
+}
+
+/// The experiments of a kind. They take turns with its effects.
+fn on_each_victim(kind: Kind, plan: &Plan, victims: &Victims<'_>) -> Vec<Experiment> {
+    let effects = plan.effects(kind);
+    let experiment = |victim: SmolStr, fault: Option<Fault>| {
+        Some(Experiment { name: ExperimentName { fault: kind.standard_name().into(), victim }, faults: vec![fault?] })
+    };
+    match kind.on() {
+        On::Links => (victims.grudges().into_iter().zip(effects.iter().cycle()))
+            .filter_map(|((name, grudge), effect)| experiment(name, on_links(grudge, effect, plan)))
+            .collect(),
+        On::Hosts => (victims.selectors(kind).into_iter().zip(effects.iter().cycle()))
+            .filter_map(|(selector, effect)| experiment(victims.name(&selector), on_hosts(selector, effect)))
+            .collect(),
+    }
+}
+
+/// Two kinds on the first node that the plan allows for both.
+fn pair(kinds: [Kind; 2], plan: &Plan, victims: &Victims<'_>) -> Option<Experiment> {
+    let [first, second] = kinds.map(|kind| victims.selectors(kind));
+    let is_one_node = |selector: &Selector| matches!(selector, Selector::Names(names) if names.len() == 1);
+    let selector = first.into_iter().find(|selector| is_one_node(selector) && second.contains(selector))?;
+    let faults = kinds.iter().map(|kind| on_hosts(selector.clone(), plan.effects(*kind).first()?));
+    let fault = format!("{:#} before {:#}", kinds[0], kinds[1]).into();
+    let name = ExperimentName { fault, victim: victims.name(&selector) };
+    Some(Experiment { name, faults: faults.collect::<Option<_>>()? })
+}
+
+/// Each action and each upgrade once, and one fault of any other kind. Wiping every node in turn would test only how fast
+/// the target copies its data.
+fn administrative(kind: Kind, plan: &Plan, victims: &Victims<'_>) -> Vec<Experiment> {
+    let allowed = plan.victims(kind);
+    let upgrades_all = kind == Kind::Upgrade && allowed.contains(&Selector::All);
+    let Some(selector) = (if upgrades_all { Some(&Selector::All) } else { allowed.first() }) else { return Vec::new() };
+    let mut effects = plan.effects(kind);
+    if !matches!(kind, Kind::Action | Kind::Upgrade) {
+        effects.truncate(1);
+    }
+    let mut experiments = Vec::new();
+    for effect in effects {
+        let Effect::Admin(effect) = effect else { continue };
+        let name = ExperimentName { fault: effect.to_string().into(), victim: victims.name(selector) };
+        experiments.push(Experiment { name, faults: vec![Fault::Admin { selector: selector.clone(), effect }] });
+    }
+    experiments
+}
+
+fn on_hosts(selector: Selector, effect: &Effect) -> Option<Fault> {
+    let Effect::Hosts(effect) = *effect else { return None };
+    Some(Fault::Hosts { selector, effect })
+}
+
+fn on_links(grudge: Grudge, effect: &Effect, plan: &Plan) -> Option<Fault> {
+    let Effect::Links(effect) = *effect else { return None };
+    let clients = if grudge.has_sides() { plan.clients } else { Sides::Stay };
+    Some(Fault::Links { grudge, clients, effect, port: plan.port })
+}

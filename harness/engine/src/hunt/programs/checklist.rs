@@ -1,0 +1,106 @@
+//! Carries out the experiments of a [checklist](duress_hunt::checklist), with as few starts of the cluster as possible.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use duress_checker_api::{Class, Verdict};
+use duress_core::seed::Seed;
+use duress_fault::TimedFault;
+use duress_hunt::checklist::{ChecklistRun, Experiment, ExperimentName};
+use duress_hunt::guided::Recipe;
+use duress_hunt::{Control, Origin, Purpose, RunResult};
+use tracing::debug;
+
+use super::economy;
+use super::executor::ProgramExecutor;
+use super::pin::schedule;
+use crate::real::pool::lock;
+
+/// The number of runs without progress that an experiment gets on its own, before the hunt gives it up.
+const MAX_ATTEMPTS: u32 = 2;
+
+impl ProgramExecutor<'_> {
+    /// Runs until all of these experiments are done, the search ends, or one of them proves impossible. After a run that
+    /// has completed none, the next one has half as many, because one experiment can cost a whole run its verdict.
+    pub(super) fn run_experiments(&self, experiments: &[Experiment], control: &Control<'_>) -> Vec<RunResult> {
+        let mut left = experiments.to_vec();
+        let mut results = Vec::new();
+        let mut max_count = usize::MAX;
+        let mut attempts = 0;
+        while !left.is_empty() && attempts < MAX_ATTEMPTS && control.may_continue() {
+            let count = left.len().min(max_count).min(self.experiments_per_run(control));
+            let seed = control.seed.0.wrapping_add(results.len() as u64);
+            let began = Instant::now();
+            let Some((mut run, done)) = self.run_once(&left[..count], seed, control) else { break };
+            debug!(seed, count, done = done.len(), "ran experiments of the checklist");
+            left.retain(|experiment| !done.contains(&experiment.name));
+            if !done.is_empty() {
+                attempts = 0;
+            } else if count > 1 {
+                max_count = count.div_ceil(2);
+            } else {
+                attempts += 1;
+            }
+            let obstacle = (attempts == MAX_ATTEMPTS && !control.is_overdue()).then(|| obstacle(&left[0].name, &run));
+            run.checklist = ChecklistRun { done, elapsed: began.elapsed(), obstacle };
+            let rules_out_valid = run.is_aborted || run.verdict() == (Verdict::Unknown, Some(Class::Unavailable));
+            results.push(run);
+            if rules_out_valid {
+                break;
+            }
+        }
+        results
+    }
+
+    /// The number of experiments that fit into the scenario, and into the time that the search has left. At least 1.
+    fn experiments_per_run(&self, control: &Control<'_>) -> usize {
+        let (base, slot) = (&self.swarm.base, self.checklist.slot());
+        let affordable =
+            control.time_left().map_or(usize::MAX, |left| lock(&self.experience).affordable_rounds(slot, left));
+        match base.obstacle_to_rounds() {
+            None => affordable,
+            Some(_) => (base.time.div_duration_f64(slot) as usize).max(1),
+        }
+    }
+
+    /// Returns the run, and the experiments that it has completed.
+    fn run_once(
+        &self,
+        experiments: &[Experiment],
+        seed: u64,
+        control: &Control<'_>,
+    ) -> Option<(RunResult, Vec<ExperimentName>)> {
+        let script = self.checklist.script(experiments, Seed(seed));
+        let (time, round) = self.lengths(experiments.len());
+        let origin = Origin::Derived(Arc::new(Recipe::new(seed, time, script.concat()).in_rounds(round).unvaried()));
+        let scenario = self.scenario(&origin);
+        let run = self.run(origin, control)?;
+        // A script that is no valid scenario has been replaced by the seed's own faults.
+        let kind = |timed: &TimedFault| timed.fault.kind();
+        let has_script = schedule(&scenario).iter().map(kind).eq(script.iter().flatten().map(kind));
+        let has_verdict = run.verdict().0 != Verdict::Unknown;
+        let outcome = self.trials().recorded(Purpose::Search, &scenario, 0).filter(|_| has_script && has_verdict);
+        let injections = outcome.map(|outcome| outcome.injections).unwrap_or_default();
+        let is_injected = |timed: &TimedFault| injections.iter().any(|injection| injection.event.fault == timed.number);
+        let done = experiments.iter().zip(&script).filter(|(_, faults)| faults.iter().all(is_injected));
+        Some((run, done.map(|(experiment, _)| experiment.name.clone()).collect()))
+    }
+
+    /// The length of a run with this many experiments, and of its rounds if it can have some.
+    fn lengths(&self, count: usize) -> (Duration, Option<Duration>) {
+        let (base, slot) = (&self.swarm.base, self.checklist.slot());
+        let time = slot * count as u32;
+        match base.obstacle_to_rounds() {
+            None => (time, Some(slot)),
+            Some(_) => (time.max(economy::min_length(base)).min(base.time), None),
+        }
+    }
+}
+
+/// The reason why the last attempt at an experiment did not complete it.
+fn obstacle(ExperimentName { fault, victim }: &ExperimentName, run: &RunResult) -> String {
+    match &run.undecided {
+        Some(undecided) => format!("The run with {fault} on {victim} has no verdict: {undecided}"),
+        None => format!("The hunt could not inject {fault} on {victim}, or the workload ended before that"),
+    }
+}
