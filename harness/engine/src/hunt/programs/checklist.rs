@@ -45,7 +45,8 @@ impl ProgramExecutor<'_> {
             run.checklist = ChecklistRun { done, elapsed: began.elapsed(), obstacle };
             let rules_out_valid = run.is_aborted || run.verdict() == (Verdict::Unknown, Some(Class::Unavailable));
             results.push(run);
-            if rules_out_valid {
+            // A cluster that has never started would not do so for fewer experiments either.
+            if rules_out_valid || !self.opened().1.has_worked() {
                 break;
             }
         }

@@ -49,7 +49,6 @@ pub(super) struct ClusterRunner<'a> {
     confirmed: Mutex<BTreeMap<Anomaly, (Scenario, RunOutcome)>>,
     /// The number of runs with each result.
     seen: Mutex<BTreeMap<String, usize>>,
-    /// Whether any run got as far as its checkers.
     has_worked: AtomicBool,
     /// An error in the scenario that only a running cluster reveals, such as a failed self-test of the client.
     pub(super) misconfigured: Mutex<Option<Failure>>,
@@ -127,6 +126,11 @@ impl<'a> ClusterRunner<'a> {
     /// Isolates all later runs, because one has differed from its confirmation.
     pub(super) fn isolate(&self) {
         self.is_isolated.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether any run got as far as its checkers.
+    pub(super) fn has_worked(&self) -> bool {
+        self.has_worked.load(Ordering::SeqCst)
     }
 
     /// A confirmed run that shows an anomaly, with its scenario.
@@ -219,7 +223,7 @@ impl<'a> ClusterRunner<'a> {
                 run.directory.inspect(RunDir::discard);
                 return None;
             }
-            Err(failure @ Failure::Usage(_)) if !self.has_worked.load(Ordering::SeqCst) => {
+            Err(failure @ Failure::Usage(_)) if !self.has_worked() => {
                 lock(&self.misconfigured).get_or_insert(failure);
                 return None;
             }

@@ -6,6 +6,7 @@ use duress_hunt::Purpose;
 use duress_scenario::Scenario;
 
 use super::cluster::{ClusterRunner, has_breakpoints};
+use super::time_limits::MAX_REPETITION;
 use super::trials::{IsOverdue, Trials};
 use crate::RunDir;
 use crate::hunt::HuntEvent;
@@ -41,9 +42,11 @@ pub(super) fn check(
     let (first_hash, had_coverage) = (hash(&run), has_breakpoints(&run));
     // Some simulations are aborted by the real clock, so they are not compared.
     if first_hash.is_some() && run.elapsed <= max_elapsed {
-        run = batch.confirm(scenario, run, is_overdue);
+        let began = Instant::now();
+        run = batch.confirm(scenario, run, &|| is_overdue() || began.elapsed() > MAX_REPETITION);
     }
-    if is_cancelled() {
+    // A run whose repetition was overdue still counts, or else the time limit could hide its violation.
+    if batch.is_stopped() {
         discard(&run);
         return None;
     }
