@@ -26,7 +26,6 @@ use super::experience::RunCost;
 use super::features::RunRecords;
 use super::outcome::RunOutcome;
 use super::races::{self, RaceSearch};
-use super::time_limits::MAX_REPETITION;
 use super::trials::{IsOverdue, Runner};
 use super::{assumptions, liveness};
 use crate::check::{failed_checks, masked};
@@ -37,6 +36,8 @@ use crate::{ControllerFailure, Engine, Failure, RunDir, node_logs};
 
 /// The number of searched runs with the same result that keep their histories and logs.
 const MAX_KEPT: usize = 10;
+/// The limit on the control runs and the isolated repetitions that follow one simulated run, together.
+pub(super) const MAX_REPETITION: Duration = Duration::from_secs(120);
 
 pub(super) struct ClusterRunner<'a> {
     engine: &'a Engine,

@@ -5,8 +5,7 @@ use std::time::{Duration, Instant};
 use duress_hunt::Purpose;
 use duress_scenario::Scenario;
 
-use super::cluster::{ClusterRunner, has_breakpoints};
-use super::time_limits::MAX_REPETITION;
+use super::cluster::{ClusterRunner, MAX_REPETITION, has_breakpoints};
 use super::trials::{IsOverdue, Trials};
 use crate::RunDir;
 use crate::hunt::HuntEvent;

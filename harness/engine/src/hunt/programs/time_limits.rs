@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use duress_hunt::GRACE;
 
+use super::cluster::MAX_REPETITION;
 use super::executor::ProgramExecutor;
 use crate::hunt::Overtime;
 
 /// The limit on the time for making a simulated repro robust and for measuring its rate.
 pub(super) const MAX_HARDENING: Duration = Duration::from_secs(60);
-/// The limit on the control runs and the isolated repetitions that follow one simulated run, together.
-pub(super) const MAX_REPETITION: Duration = Duration::from_secs(120);
 /// The allowance for a simulated rerun of a finding, and for the start and the checks of a real cluster.
 const RUN_ALLOWANCE: Duration = Duration::from_secs(60);
 /// Beside those of `--confirm`, a finding has runs that reduce its variables and measure its window.
