@@ -92,7 +92,7 @@ pub(crate) enum Varied {
     /// Those with a script. The user has written a plan.
     Scripts,
     /// Those with other faults than the user has written.
-    AllBut(Faults),
+    AllBut(Box<Faults>),
     All,
 }
 
@@ -173,7 +173,7 @@ impl<'a> Batch<'a> {
         match &self.varied {
             Varied::None => false,
             Varied::Scripts => matches!(scenario.faults, Faults::Scripted(_)),
-            Varied::AllBut(written) => *written != scenario.faults,
+            Varied::AllBut(written) => **written != scenario.faults,
             Varied::All => true,
         }
     }

@@ -347,7 +347,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
             || self.swarm.races != Races::Never
             || (self.swarm.is_simulated && self.can_guide() && !self.swarm.has_requested_faults);
         let batch = batch.of_hunt(self.request.progress.clone()).varying(match &self.swarm.written.faults {
-            written if invents_faults => Varied::AllBut(written.clone()),
+            written if invents_faults => Varied::AllBut(Box::new(written.clone())),
             _ if self.checklist.experiments.is_empty() => Varied::None,
             _ => Varied::Scripts,
         });
