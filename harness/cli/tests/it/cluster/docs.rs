@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use duress_testkit::requires;
 
-use crate::support::{NO_DOCKER, Workspace, binary_path, printed, root, share_machine};
+use crate::support::{NO_DOCKER, TIMEOUT, Workspace, binary_path, printed, root, share_machine};
 
 /// Commands that build or test the project, which this test does not run.
 const BUILD: &[&str] = &["cargo ", ".ci/run", "duress suite suite.yaml --bisect"];
@@ -104,7 +104,11 @@ fn check_page(page: &str) {
     let path = format!("{}:{}", Path::new(binary_path()).parent().unwrap().display(), std::env::var("PATH").unwrap());
     let shell = |script: &str| {
         let mut command = Command::new("timeout");
-        command.args(["240", "sh", "-c", script]).current_dir(workspace.path("")).stdin(Stdio::null());
+        command
+            .arg(TIMEOUT.as_secs().to_string())
+            .args(["sh", "-c", script])
+            .current_dir(workspace.path(""))
+            .stdin(Stdio::null());
         command.env("PATH", &path).env("XDG_RUNTIME_DIR", workspace.path("")).envs(NO_DOCKER);
         let began = Instant::now();
         let output = command.output().unwrap();

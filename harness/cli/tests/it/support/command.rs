@@ -14,8 +14,8 @@ pub(crate) fn binary_path() -> &'static str {
     &PATH
 }
 
-/// The time limit of a command. It only detects hangs, so it leaves room for a busy machine.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
+/// The time limit of a command. It only detects hangs, so it leaves room for a test with a low priority on a slow machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Keeps `doctor` and `cleanup` away from the machine's own container engine.
 pub(crate) const NO_DOCKER: [(&str, &str); 1] = [("DOCKER_HOST", "unix:///dev/null/docker.sock")];
