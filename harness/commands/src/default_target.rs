@@ -22,15 +22,13 @@ pub(crate) fn check(args: &ScenarioArgs) -> Result<(), Failure> {
     if engine().targets().all(|target| target.programs().is_none()) {
         return Ok(());
     }
-    // Options such as these take the place of a scenario file, but not of a project.
-    let describes_scenario = args.nodes.is_some() || args.workload.is_some() || !args.set.is_empty();
     // `--runs-dir` takes the project for its value if its own is forgotten.
     for directory in [Path::new("."), &args.out] {
         let found = real::testable_in(directory);
         let (noun, path) = match found.scenarios.first() {
             _ if found.has_compose_project => ("Compose project", directory),
-            Some(file) if !describes_scenario => ("scenario", file.strip_prefix(".").unwrap_or(file)),
-            _ => continue,
+            Some(file) => ("scenario", file.strip_prefix(".").unwrap_or(file)),
+            None => continue,
         };
         return Err(Failure::Usage(format!(
             "the command names nothing to test; add `{}` for that {noun}, or `--target {}` for the bundled system",

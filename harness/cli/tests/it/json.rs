@@ -101,7 +101,7 @@ fn cluster_commands_match_the_schema() {
     let folder = &workspace.path("");
     let mut seen = Vec::new();
     for tokens in [
-        "up -d --nodes 1",
+        "up -d --target paxos --nodes 1",
         "ps",
         "status",
         "kv put x 1",

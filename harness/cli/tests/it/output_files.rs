@@ -180,7 +180,9 @@ fn the_bundled_target_is_the_default_only_if_nothing_else_can_be_meant() {
     for line in commands {
         assert!(refusal(line).contains("add `s.yaml` for that scenario, or `--target paxos`"), "{line}");
     }
-    here.text("schedule --nodes 3", 0);
+    for options in ["--nodes 3", "--workload lock", "--set duration=2s"] {
+        assert!(refusal(&format!("run --backend sim {options}")).contains("add `s.yaml`"), "{options}");
+    }
 
     here.write("docker-compose.yml", "services: {db: {image: redis}}");
     for line in commands {

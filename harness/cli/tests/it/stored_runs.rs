@@ -63,7 +63,10 @@ fn options_are_obeyed_or_refused_and_leave_the_stored_run_alone() {
 
     // `--level` replaces the level of the scenario's checker and keeps the other checkers.
     assert_eq!(
-        here.run("run --backend sim --workload list-append --time 1s --rate 50 --faults none --set name=s").0,
+        here.run(
+            "run --target paxos --backend sim --workload list-append --time 1s --rate 50 --faults none --set name=s"
+        )
+        .0,
         0
     );
     let (_, output) = here.run(&format!("check {RUN} --level read-committed --json"));

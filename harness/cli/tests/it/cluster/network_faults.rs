@@ -55,7 +55,8 @@ fn network_faults_are_verified_and_captured() {
     let _machine = share_machine();
     let (faults, time) = faults_in_sequence();
     let workspace = Workspace::new();
-    let text = workspace.text(&format!("run -v --duration {time} --nodes 3 --rate 200 --pcap --set '{faults}'"), 0);
+    let text = workspace
+        .text(&format!("run --target paxos -v --duration {time} --nodes 3 --rate 200 --pcap --set '{faults}'"), 0);
     assert!(text.contains(&format!("{} faults verified and healed", KINDS.len() + 1)), "{text}");
     read_capture(&workspace.latest("paxos-register").join("capture.pcapng"));
 }

@@ -27,8 +27,8 @@ fn status(operator: &Workspace) -> Value {
 fn a_drill_becomes_a_scenario() {
     let _machine = share_machine();
     let operator = Workspace::new();
-    operator.text("up -d --nodes 3 --name drill", 0);
-    assert!(operator.text("up -d --nodes 3 --name drill", 0).contains("is already running"));
+    operator.text("up -d --target paxos --nodes 3 --name drill", 0);
+    assert!(operator.text("up -d --target paxos --nodes 3 --name drill", 0).contains("is already running"));
     assert!(operator.text("kv put x 7", 0).starts_with("ok"));
     assert!(operator.text("kv get x", 0).starts_with('7'));
     // x is 7.
@@ -91,7 +91,7 @@ fn a_drill_becomes_a_scenario() {
 fn every_process_of_a_load_works_though_there_are_more_than_nodes() {
     let _machine = share_machine();
     let operator = Workspace::new();
-    operator.text("up -d --nodes 3 --set workload.concurrency=10", 0);
+    operator.text("up -d --target paxos --nodes 3 --set workload.concurrency=10", 0);
     // Processes are assigned to client hosts and nodes round-robin, so ten cover all six pairs.
     let pairs = || {
         let events = stored_history(&operator.latest("paxos-register")).into_iter();
@@ -109,7 +109,7 @@ fn manual_operations_are_checked_with_the_workload() {
     let _machine = share_machine();
     let operator = Workspace::new();
     // Register operations are refused under the counter workload.
-    operator.text("up -d --nodes 1 --workload counter", 0);
+    operator.text("up -d --target paxos --nodes 1 --workload counter", 0);
     operator.text("load start --rate 200", 0);
     let refused = operator.text("kv get x", 255);
     assert!(refused.contains("up --workload register"), "{refused}");
@@ -120,7 +120,7 @@ fn manual_operations_are_checked_with_the_workload() {
     operator.assert_verdict("paxos-counter", "mutual-exclusion", "valid");
     assert!(down.contains("1 grant of 1 lock") && !down.contains("register"), "{down}");
     // A write counts, though the workload has none.
-    operator.text("up -d --nodes 1 --set 'workload.mix={read: 1, write: 0, cas: 0}'", 0);
+    operator.text("up -d --target paxos --nodes 1 --set 'workload.mix={read: 1, write: 0, cas: 0}'", 0);
     operator.text("kv put x 7", 0);
     assert!(operator.text("kv get x", 0).starts_with('7'));
     operator.text("down", 0);
@@ -153,7 +153,7 @@ fn fails(operator: &Workspace, options: &str, used: impl FnOnce()) {
 fn a_cluster_that_fails_in_the_background_does_not_just_vanish() {
     let _machine = share_machine();
     let operator = Workspace::new();
-    fails(&operator, "--nodes 1", || {});
+    fails(&operator, "--target paxos --nodes 1", || {});
     let refused = operator.text("kv get x", 255);
     assert!(refused.contains(FAILED), "{refused}");
     let down = operator.text("down", 2);
@@ -201,7 +201,7 @@ fn killing_the_daemon_leaves_nothing_behind() {
     let mark = format!("DURESS_TEST_KEPT={}", std::process::id());
     let (name, value) = mark.split_once('=').unwrap();
     for round in 0..KILLS {
-        let mut up = operator.command("up --nodes 3 --name k");
+        let mut up = operator.command("up --target paxos --nodes 3 --name k");
         let mut daemon = up.env(name, value).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         // The kills cover start-up, normal operation and active faults.
         std::thread::sleep(Duration::from_millis(round * 37));
@@ -225,7 +225,7 @@ fn other_users_cannot_reach_a_cluster_as_root() {
     let operator = Workspace::new();
     // The registry must be private even if its parent directory is not.
     std::fs::set_permissions(operator.path(""), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
-    operator.text("up -d --nodes 1", 0);
+    operator.text("up -d --target paxos --nodes 1", 0);
     let socket = operator.path("duress/clusters/paxos-register.sock");
     assert!(socket.exists());
     let reach = |user: u32, folder: &Path| {
@@ -246,7 +246,7 @@ fn other_users_cannot_reach_a_cluster_as_root() {
 fn top_shows_the_cluster_and_handles_keys() {
     let _machine = share_machine();
     let operator = Workspace::new();
-    operator.text("up -d --nodes 3", 0);
+    operator.text("up -d --target paxos --nodes 3", 0);
     let socket = operator.path("tmux");
     let tmux = |tokens: &[&str]| {
         // The user's shell may be `nologin`, and the user's configuration may rebind keys.

@@ -54,8 +54,7 @@ fn a_varied_run_is_shrunk_in_place_of_a_long_one() {
 #[test]
 fn a_violated_limit_is_a_finding_that_replays() {
     let workspace = Workspace::new();
-    let hunt =
-        "hunt --nodes 3 --rate 50 --duration 2s --faults partition --set limits.max_latency=1ms --runs 3 --seed 1";
+    let hunt = "hunt --target paxos --nodes 3 --rate 50 --duration 2s --faults partition --set limits.max_latency=1ms --runs 3 --seed 1";
     let finding = &workspace.json(hunt, 1)["findings"][0];
     assert_eq!((&finding["property"], &finding["before"]), (&json!("service-level"), &finding["after"]));
     let replay = workspace.json(&format!("replay {}", finding["repro"].as_str().unwrap()), 1);

@@ -23,9 +23,15 @@ fn clocks_beyond_the_assumptions_break_leases_and_nothing_else() {
     for (kind, seed) in [("clock-jump", 480), ("clock-rate", 200_028), ("clock-freeze", 200_028), ("suspend", 200_028)]
     {
         let options = format!("--also {kind} --seed {seed} --shrink 0s {SHORT}");
-        let results = hunt(&format!("--set target.reads=lease --runs 2000 {options}"), 1);
+        let results = hunt(&format!("--target paxos --set target.reads=lease --runs 2000 {options}"), 1);
         assert!(results["assumption"].as_str().unwrap().contains("exceeded the target's clock assumption"), "{kind}");
-        hunt(&format!("--set target.reads=log --runs {} {options}", results["runs"].as_u64().unwrap() + 40), 0);
+        hunt(
+            &format!(
+                "--target paxos --set target.reads=log --runs {} {options}",
+                results["runs"].as_u64().unwrap() + 40
+            ),
+            0,
+        );
     }
 }
 

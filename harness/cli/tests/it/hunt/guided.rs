@@ -90,7 +90,7 @@ fn safe_configurations_are_clean() {
 #[test]
 fn drift_lasts_until_the_end_of_every_run() {
     let workspace = Workspace::new();
-    workspace.json(&format!("hunt --set target.reads=lease --runs 300 --corpus c {GUIDED} {SHORT}"), 0);
+    workspace.json(&format!("hunt --target paxos --set target.reads=lease --runs 300 --corpus c {GUIDED} {SHORT}"), 0);
     let mut drifts = 0;
     for line in workspace.read("c/paxos-register-1.jsonl").lines() {
         let case: Value = serde_json::from_str(line).unwrap();

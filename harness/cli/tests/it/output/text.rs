@@ -25,7 +25,7 @@ fn output_fits_80_columns_except_commands_and_paths() {
         (0, "check --list-models"),
         (0, "schedule --target paxos --seed 1"),
         (0, "run --target paxos --backend sim --seed 1 --duration 5s"),
-        (0, "compare --with target.nodes=3 --set duration=5s --rate 100 --runs 2 --seed 1"),
+        (0, "compare --target paxos --with target.nodes=3 --set duration=5s --rate 100 --runs 2 --seed 1"),
         (1, "model primary-backup --set target.failover=timeout"),
         (1, &format!("hunt {UNSAFE} --shrink 200ms")),
         (1, "replay duress-runs/quorum-register-hunt/latest"),

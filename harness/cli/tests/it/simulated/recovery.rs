@@ -115,7 +115,10 @@ fn the_bundled_locks_survive_a_killed_holder_and_a_long_run() {
         workspace("target: paxos\nworkload: lock\nduration: 4s\nfaults: [{at: 1s, duration: 200ms, kill: holder}]");
     here.text(RUN, 0);
     assert!(stored_history(&here.latest("case")).iter().any(|event| event["error"] == "client-killed"));
-    here.text("run --workload lock --nodes 3 --concurrency 2 --duration 1h --backend sim --no-report --seed 1", 0);
+    here.text(
+        "run --target paxos --workload lock --nodes 3 --concurrency 2 --duration 1h --backend sim --no-report --seed 1",
+        0,
+    );
 }
 
 /// The second write is never acknowledged. It is read, and the power loss then undoes it.

@@ -93,7 +93,8 @@ impl Remote {
     fn check_faults_without_effect(&self) {
         let faults = "[{at: 0s, duration: 1s, partition: {links: [[c1, n1]]}}, {at: 0s, duration: 1s, pause: n1}, \
             {at: 0s, duration: 1s, clock-jump: {hosts: n1, by: 1s}}, {at: 0s, duration: 1s, read-only-disk: n1}]";
-        let mut command = self.command(&format!("run --nodes 1 --duration 3s --rate 50 --set 'faults={faults}'"));
+        let mut command =
+            self.command(&format!("run --target paxos --nodes 1 --duration 3s --rate 50 --set 'faults={faults}'"));
         command.env("DURESS_TEST_SABOTAGE", "partition,pause,clock-jump,read-only-disk");
         let (code, output) = transcript(command);
         let supported = format!("Backend {}: supports all faults of this scenario (partition, ", self.name);

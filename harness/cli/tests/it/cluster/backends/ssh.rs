@@ -119,8 +119,9 @@ fn a_kept_agent_reconnects_and_a_foreign_copy_is_not_executed() {
     let workspace = &host.remote.workspace;
     let keeping = || {
         let hosts = format!("--set hosts.ssh=['127.0.0.1:{}'] --set hosts.keep_agent=true", host.port);
-        let mut command =
-            host.remote.command(&format!("run --nodes 3 --duration 5s --rate 100 --faults pause {hosts}"));
+        let mut command = host
+            .remote
+            .command(&format!("run --target paxos --nodes 3 --duration 5s --rate 100 --faults pause {hosts}"));
         command.env_remove("DURESS_HOSTS");
         std::thread::spawn(move || transcript(command))
     };

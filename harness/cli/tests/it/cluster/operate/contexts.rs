@@ -11,7 +11,7 @@ fn a_fault_reaches_only_the_cluster_of_the_context() {
     let operator = Workspace::new();
     let names = ["first", "second"];
     for name in names {
-        operator.text(&format!("up -d --nodes 1 --name {name}"), 0);
+        operator.text(&format!("up -d --target paxos --nodes 1 --name {name}"), 0);
         operator.text(&format!("kv put x 1 -c {name}"), 0);
     }
     let is_running = |name| operator.json(&format!("status -c {name}"), 0)["look"]["nodes"][0]["state"] == "running";

@@ -31,7 +31,7 @@ fn a_recording_repeats_operations_and_load() {
     let operator = Workspace::new();
     let run = |line| operator.text(line, 0);
     // The load must be able to exceed the scenario's rate.
-    run("up -d --backend local --nodes 3 --rate 0.1");
+    run("up -d --target paxos --backend local --nodes 3 --rate 0.1");
     run("kv put x 007 --node n2 --client-host c2");
     run("kv delete x --node n3 -o json");
     assert!(run("kv get x").starts_with("nil"));
@@ -64,7 +64,9 @@ fn a_recording_repeats_operations_and_load() {
 fn steps_set_the_load_and_are_validated() {
     let operator = Workspace::new();
     let run = |steps: &str, code| {
-        let line = format!("run --backend sim --seed 1 --faults none --duration 5s --rate 10 --set 'steps=[{steps}]'");
+        let line = format!(
+            "run --target paxos --backend sim --seed 1 --faults none --duration 5s --rate 10 --set 'steps=[{steps}]'"
+        );
         operator.text(&line, code)
     };
     run("{at: 1s, load: stop}, {at: 2s, load: 100}, {at: 4s, load: stop}", 0);

@@ -11,7 +11,7 @@ fn data_survives_manual_membership_changes() {
     let _machine = share_machine();
     let operator = Workspace::new();
     let state = |node: usize| status(&operator)["nodes"][node]["state"].clone();
-    operator.text("up -d --nodes 4 --set target.absent=[n4]", 0);
+    operator.text("up -d --target paxos --nodes 4 --set target.absent=[n4]", 0);
     operator.text("kv put x 7", 0);
     assert_eq!(state(3), "absent");
     operator.text("join n4", 0);
