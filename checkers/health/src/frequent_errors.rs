@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::{RunView, Table, text};
 use duress_core::history::{Function, OperationRef, Outcome};
+use duress_core::text::shorten;
 
 use crate::load::is_declined;
 
@@ -67,7 +68,5 @@ fn row(
 /// One line of bounded length, in which control characters are visible.
 pub(crate) fn quote(reply: &str) -> String {
     let visible = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
-    let mut characters = reply.chars();
-    let line: String = characters.by_ref().take(MAX_QUOTE).map(visible).collect();
-    if characters.next().is_some() { line + "…" } else { line }
+    shorten(reply, MAX_QUOTE).chars().map(visible).collect()
 }

@@ -3,6 +3,7 @@
 use duress_checker_api::operation::location;
 use duress_checker_api::text;
 use duress_core::history::{Operation, Time, Value};
+use duress_core::text::shorten;
 
 /// ` of key 3`, where the history has keys.
 pub(crate) fn of_key(key: Option<&Value>) -> String {
@@ -32,11 +33,7 @@ pub(crate) fn period(from: Time, to: Time) -> String {
 /// Formats a value, truncated to fit in a sentence.
 pub(crate) fn abbreviate(value: &Value) -> String {
     const MAX_CHARS: usize = 60;
-    let text = value.to_string();
-    match text.char_indices().nth(MAX_CHARS) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    shorten(&value.to_string(), MAX_CHARS).into_owned()
 }
 
 /// Formats a sorted, truncated list of values.

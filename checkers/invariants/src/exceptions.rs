@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use duress_checker_api::{Run, Settings, Table, text};
 use duress_core::history::{Outcome, Value};
+use duress_core::text::shorten;
 
 use crate::describe::describe_op;
 use crate::findings::Findings;
@@ -25,36 +26,46 @@ const MAX_LISTED: usize = 50;
 /// Maximum length of an error kind, in characters.
 const MAX_KIND_CHARS: usize = 120;
 
+/// The errors that differ only in their numbers.
+struct ErrorKind {
+    /// The first error. Its digits are kept, because the mask would not recognize a secret without them.
+    example: String,
+    count: usize,
+    /// The index of the first operation.
+    first: usize,
+}
+
 fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    // kind → (count, first operation)
-    let mut kinds: BTreeMap<String, (usize, usize)> = BTreeMap::new();
+    let mut kinds: BTreeMap<String, ErrorKind> = BTreeMap::new();
     let mut incomplete = 0;
     for (at, operation) in history.operations.iter().enumerate().filter(|(_, o)| o.outcome == Outcome::Info) {
-        match &operation.error {
-            Some(error) => kinds.entry(kind(error)).or_insert((0, at)).0 += 1,
-            None => incomplete += usize::from(operation.completed.is_none()),
-        }
+        let Some(error) = &operation.error else {
+            incomplete += usize::from(operation.completed.is_none());
+            continue;
+        };
+        let example = describe_error(error);
+        kinds.entry(without_digits(&example)).or_insert(ErrorKind { example, count: 0, first: at }).count += 1;
     }
-    let mut kinds: Vec<(String, (usize, usize))> = kinds.into_iter().collect();
-    kinds.sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
-    let total = kinds.iter().map(|(_, (n, _))| n).sum();
+    let mut kinds: Vec<ErrorKind> = kinds.into_values().collect();
+    kinds.sort_by_key(|kind| std::cmp::Reverse(kind.count));
+    let total = kinds.iter().map(|kind| kind.count).sum();
     findings.metric("errors", total);
     findings.metric("kinds", kinds.len());
     findings.metric("never_completed", incomplete);
     findings.valid_summary = match kinds.first() {
         None => "No indeterminate operation has an error.".into(),
-        Some((kind, (n, _))) => {
+        Some(ErrorKind { example, count, .. }) => {
             let all = text::count(total, "indeterminate operation");
             format!(
-                "{all} with an error, of {}; most common ({}): {kind}.",
+                "{all} with an error, of {}; most common ({}): {example}.",
                 text::count(kinds.len(), "kind"),
-                text::count(*n, "time")
+                text::count(*count, "time")
             )
         }
     };
-    let row = |(kind, (n, first)): &(String, (usize, usize))| {
-        vec![n.to_string(), kind.clone(), describe_op(&history.operations[*first])]
+    let row = |kind: &ErrorKind| {
+        vec![kind.count.to_string(), kind.example.clone(), describe_op(&history.operations[kind.first])]
     };
     if !kinds.is_empty() {
         findings.tables.push(Table {
@@ -66,13 +77,16 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
     Ok(findings)
 }
 
-/// The grouping key of an error: its truncated text with digits masked.
-fn kind(error: &Value) -> String {
+fn describe_error(error: &Value) -> String {
     // An exception as Clojure prints it: a map with its class, or its class and a message.
     let class = ["type", "class"].into_iter().find_map(|field| error.get(field));
-    let text = class.unwrap_or(error).to_string();
+    shorten(&class.unwrap_or(error).to_string(), MAX_KIND_CHARS).into_owned()
+}
+
+/// The text with `#` for each number.
+fn without_digits(text: &str) -> String {
     let mut name = String::new();
-    for c in text.chars().take(MAX_KIND_CHARS) {
+    for c in text.chars() {
         match c {
             '0'..='9' if name.ends_with('#') => {}
             '0'..='9' => name.push('#'),

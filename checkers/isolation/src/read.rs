@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
 use duress_core::history::{Function, Operation, Outcome, Value, transactions};
+use duress_core::text::shorten;
 
 use crate::history::{
     NONE, Reused, StepOp, Transaction, TransactionHistory, TransactionHistoryBuilder, TransactionKind,
@@ -428,9 +429,5 @@ fn number<'h>(
 /// Formats a value, truncated to fit in a sentence.
 pub(crate) fn short(value: &Value) -> String {
     const MAX_CHARS: usize = 60;
-    let text = value.to_string();
-    match text.char_indices().nth(MAX_CHARS) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    shorten(&value.to_string(), MAX_CHARS).into_owned()
 }

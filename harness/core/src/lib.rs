@@ -6,3 +6,5 @@ pub mod ddmin;
 pub mod history;
 pub mod plugin;
 pub mod seed;
+#[doc(hidden)]
+pub mod text;

@@ -4,6 +4,7 @@ use duress_checker_api::isolation::{Level, Levels};
 use duress_checker_api::operation::location;
 use duress_checker_api::{AnomalyKind, Class, Deadline, Drawing, Examination, Limit, Settings, Table, text};
 use duress_core::history::Operation;
+use duress_core::text::shorten;
 
 use super::{OperationLookup, anomalies};
 use crate::decide::{Decision, Effort, Undecided, Verdict, decide};
@@ -176,11 +177,7 @@ fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision
 fn describe_transaction(operation: &Operation) -> String {
     const MAX_CHARS: usize = 100;
     let text = operation.result.as_ref().unwrap_or(&operation.op.value).to_string();
-    let process = format!("process {}", operation.process.0);
-    match text.char_indices().nth(MAX_CHARS) {
-        Some((end, _)) => format!("{process}, {}…", &text[..end]),
-        None => format!("{process}, {text}"),
-    }
+    format!("process {}, {}", operation.process.0, shorten(&text, MAX_CHARS))
 }
 
 fn table(found: &crate::IsolationReport) -> Table {

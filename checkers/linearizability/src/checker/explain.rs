@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use duress_checker_api::operation::written_value_ref;
 use duress_checker_api::{Deadline, RunView, text};
 use duress_core::history::{Function, Operation, OperationRef, Outcome as Ended, Value};
+use duress_core::text::shorten;
 
 use super::shrink::{Core, MAX_LISTED, SHRINK_TIMEOUT, operations};
 
@@ -124,9 +125,8 @@ fn abbreviate(value: &Value) -> String {
     if length <= MAX_VALUE_CHARS {
         return whole;
     }
-    let start: String = whole.chars().take(MAX_VALUE_CHARS / 2).collect();
     let end: String = whole.chars().skip(length - MAX_VALUE_CHARS / 3).collect();
-    format!("{start} ... {end}")
+    format!("{}{end}", shorten(&whole, MAX_VALUE_CHARS / 2))
 }
 
 /// "the dequeue by process 3 that returned 7".

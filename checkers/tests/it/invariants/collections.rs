@@ -440,5 +440,5 @@ fn errors_are_grouped() {
     let report = check("exceptions", &history);
     assert_eq!(report.verdict, Verdict::Valid);
     assert_eq!((metric(&report, "errors"), metric(&report, "kinds")), (30, 2));
-    assert_eq!(report.tables[0].rows[0][..2], ["20", "\"connection # refused\""]);
+    assert_eq!(report.tables[0].rows[0][..2], ["20", "\"connection 2 refused\""]);
 }

@@ -1,16 +1,22 @@
 //! Prepares a program's text for a message of ours.
 
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
+
+use duress_core::text::{CUT_MARK, shorten};
+
 /// The text as one line of at most `max_chars` characters, without control characters, which a terminal would interpret.
-///
-/// A cut is marked with `…`. Masking needs that mark to recognize the start of a secret.
 pub fn one_line(text: &str, max_chars: usize) -> String {
-    let mut line = String::new();
-    for (count, character) in text.trim_end().chars().enumerate() {
-        if count == max_chars {
-            line.push('…');
-            break;
-        }
-        line.push(if character.is_control() { ' ' } else { character });
-    }
-    line
+    shorten(text.trim_end(), max_chars).replace(char::is_control, " ")
+}
+
+/// The last `max_bytes` of a log, after the [`CUT_MARK`] if it has more.
+pub fn tail(log: &Path, max_bytes: u64) -> io::Result<String> {
+    let mut file = File::open(log)?;
+    let start = file.metadata()?.len().saturating_sub(max_bytes);
+    file.seek(SeekFrom::Start(start))?;
+    let mut bytes = if start > 0 { Vec::from(CUT_MARK) } else { Vec::new() };
+    file.take(max_bytes).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

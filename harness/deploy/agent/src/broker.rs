@@ -18,6 +18,7 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use duress_core::text::shorten;
 use duress_local::{CONTROLLER_VARIABLE, ProcessIdentity, ProcessLiveness};
 use parking_lot::Mutex;
 
@@ -29,7 +30,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// How often to check whether a command has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How many bytes of a command's standard error are reported. The cause is usually at the start.
-const MAX_STDERR_BYTES: usize = 400;
+const MAX_STDERR_CHARS: usize = 400;
 
 /// Launches agents for all runs of this process, and lives as long as any of them.
 pub(crate) struct Broker {
@@ -169,8 +170,7 @@ pub(crate) fn request_agent(request: &LaunchRequest) -> io::Result<UnixStream> {
 /// The start of the standard error output of a host's launch command.
 pub(crate) fn stderr_head(host: &str) -> String {
     let text = directory().and_then(|directory| fs::read(directory.join(stderr_file_name(host)))).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text[..text.len().min(MAX_STDERR_BYTES)]).into_owned();
-    text.trim().replace('\r', "")
+    shorten(String::from_utf8_lossy(&text).trim(), MAX_STDERR_CHARS).replace('\r', "")
 }
 
 /// The path of a host's QMP socket, as determined from inside the sandbox.

@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use duress_core::plugin::{PluginCatalog, duration};
+use duress_core::text::shorten;
 use duress_fault::{Host, Leeway};
 use duress_machine_sim::{Clocks, Crash, Disk, Latency, Network, RandomizedMessages, TimedFault, Transport};
 use duress_scenario::{Scenario, fault_to_yaml};
@@ -196,7 +197,7 @@ impl Serialize for Span {
 impl<'de> Deserialize<'de> for Span {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Span, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let shown: String = text.chars().take(40).collect();
+        let shown = shorten(&text, 40);
         let error = |field: &str| serde::de::Error::custom(format!("`{shown}` is {field}"));
         match duration::parse(&text) {
             None => Err(error("not a duration such as 1s or 250ms")),
@@ -307,10 +308,7 @@ fn checksum(text: &str) -> u64 {
 
 /// Truncates an error message, which may quote arbitrarily long input.
 pub(crate) fn truncate(message: &str) -> String {
-    match message.char_indices().nth(500) {
-        Some((end, _)) => format!("{}…", &message[..end]),
-        None => message.into(),
-    }
+    shorten(message, 500).into_owned()
 }
 
 type ParseResult<T> = Result<T, String>;

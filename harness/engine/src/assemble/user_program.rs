@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{fmt, thread};
 
 use duress_checker_api::Deadline;
+use duress_core::text::CUT_MARK;
 use duress_deploy_api::view::Surroundings;
 use smol_str::SmolStr;
 
@@ -121,13 +122,18 @@ pub(super) fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send +
     Ok(receiver)
 }
 
+/// The end of a program's output, after the [`CUT_MARK`] if it has more.
 fn tail(mut pipe: impl Read) -> Vec<u8> {
-    let (mut kept, mut chunk) = (VecDeque::<u8>::new(), [0; MAX_STDERR_BYTES]);
+    let mut kept = VecDeque::<u8>::new();
+    let mut chunk = [0; MAX_STDERR_BYTES];
+    let mut total = 0;
     while let Ok(length @ 1..) = pipe.read(&mut chunk) {
+        total += length;
         kept.extend(&chunk[..length]);
         kept.drain(..kept.len().saturating_sub(MAX_STDERR_BYTES));
     }
-    kept.into()
+    let mark = if total > kept.len() { CUT_MARK } else { "" };
+    mark.bytes().chain(kept).collect()
 }
 
 /// A program's text as one line of bounded length, without control characters.

@@ -1,8 +1,6 @@
 //! Errors that abort a run.
 
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -150,16 +148,9 @@ const MAX_LINE_CHARS: usize = 300;
 
 impl LogTail {
     pub(crate) fn read(log: &Path) -> LogTail {
-        let read = || {
-            let mut file = File::open(log)?;
-            let length = file.metadata()?.len();
-            file.seek(SeekFrom::Start(length.saturating_sub(MAX_TAIL_BYTES)))?;
-            let mut end = Vec::new();
-            file.take(MAX_TAIL_BYTES).read_to_end(&mut end)?;
-            Ok::<_, io::Error>(duress_logs::without_escapes(&String::from_utf8_lossy(&end)).into_owned())
-        };
         // An unreadable log is treated as empty; the error still gives its path.
-        LogTail(read().unwrap_or_default())
+        let tail = duress_logs::tail(log, MAX_TAIL_BYTES).unwrap_or_default();
+        LogTail(duress_logs::without_escapes(&tail).into_owned())
     }
 
     /// Whether this is the whole output of a test runner that has run no test.

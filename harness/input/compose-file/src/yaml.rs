@@ -117,9 +117,7 @@ fn prepare(node: &mut Node) -> Result<()> {
 
 /// Makes the user's text safe for a message: at most `limit` characters, none of them a control character.
 pub fn shorten(text: &str, limit: usize) -> String {
-    let mut short: String = text.chars().take(limit).map(|c| if c.is_control() { ' ' } else { c }).collect();
-    short.extend(text.chars().nth(limit).map(|_| '…'));
-    short
+    duress_core::text::shorten(text, limit).replace(char::is_control, " ")
 }
 
 /// The approximate size of a value in bytes, written out.

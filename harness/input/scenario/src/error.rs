@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use duress_core::text::shorten;
 use thiserror::Error;
 
 /// An error in a scenario.
@@ -139,12 +140,7 @@ fn source_line(text: &str, line: usize, column: usize, width: usize) -> Option<S
 /// Truncates user input and replaces control characters, for use in a message.
 pub(crate) fn excerpt(text: &str) -> String {
     const MAX_CHARS: usize = 40;
-    let mut excerpt: String =
-        text.chars().take(MAX_CHARS).map(|c| if c.is_control() || c == '`' { ' ' } else { c }).collect();
-    if text.chars().nth(MAX_CHARS).is_some() {
-        excerpt.push('…');
-    }
-    excerpt
+    shorten(text, MAX_CHARS).replace(|c: char| c.is_control() || c == '`', " ")
 }
 
 /// The known name most similar to `name`, if any is close enough.

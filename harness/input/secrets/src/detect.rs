@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use commands::command;
 pub(crate) use commands::{in_arguments, words};
+use duress_core::text::CUT_MARK;
 
 /// The prefix of the tokens that replace credentials.
 pub(crate) const MARK: &str = "__MASKED_";
@@ -200,7 +201,9 @@ fn private_keys(text: &str) -> Vec<CredentialMatch> {
     const END: &str = "PRIVATE KEY-----";
     let mut ends = text.match_indices(END).map(|(at, _)| at + END.len());
     let mut found = Vec::new();
-    while let (Some(header), Some(footer)) = (ends.next(), ends.next()) {
+    while let Some(header) = ends.next() {
+        let cut = || text[header..].lines().next()?.find(CUT_MARK).map(|length| header + length);
+        let Some(footer) = ends.next().or_else(cut) else { break };
         found.extend(
             text[..header].rfind("-----BEGIN ").map(|start| CredentialMatch::new(start..footer, "private key")),
         );
@@ -213,6 +216,11 @@ pub(crate) fn url_passwords(line: &str) -> Vec<CredentialMatch> {
     let is_delimiter = |c: char| c.is_whitespace() || "/\"'".contains(c);
     let in_urls = line.match_indices("://").filter_map(|(at, _)| {
         let authority = line[at + 3..].split(is_delimiter).next()?;
+        // Without the `@`, only a number can be a port.
+        if let Some((user, _)) = authority.split_once(CUT_MARK).filter(|_| !authority.contains(['@', '['])) {
+            let has_password = user.split_once(':')?.1.split(',').next()?.parse::<u16>().is_err();
+            return has_password.then_some(at + 3..at + 3 + user.len());
+        }
         // A list of hosts may repeat the user: `a:x@h1,a:x@h2`.
         let end = authority.find('@').map(|first| first + authority[first..].split(',').next().map_or(0, str::len))?;
         Some(at + 3..at + 3 + authority[..end].rfind('@')?)
@@ -296,13 +304,16 @@ fn cookies(line: &str, start: usize) -> Range<usize> {
     start..start + found.len()
 }
 
-/// The contents of the string literal that opens at `start`, if one does.
+/// The contents of the string literal that opens at `start`, if one does. A cut may have removed its end.
 fn quoted(line: &str, start: usize) -> Option<Range<usize>> {
     let bytes = line.as_bytes();
     let quote = *bytes.get(start).filter(|byte| b"\"'".contains(byte))?;
     let mut at = start + 1;
     loop {
-        match *bytes.get(at)? {
+        let Some(&byte) = bytes.get(at) else {
+            return line[start..].find(CUT_MARK).map(|length| start + 1..start + length);
+        };
+        match byte {
             b'\\' if quote == b'"' => at += 2,
             // YAML and SQL double a quote to escape it.
             b'\'' if quote == b'\'' && at > start + 1 && bytes.get(at + 1) == Some(&quote) => at += 2,

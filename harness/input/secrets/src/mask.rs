@@ -1,6 +1,7 @@
 //! Masks the records of a run: history, results, logs and report. JSON and HTML are masked only inside their strings and
 //! text nodes, so they stay well-formed and the history keeps its verdict.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_yaml::Value;
@@ -154,6 +155,20 @@ impl Mask {
     /// Masks only the known values, so that texts which identify something stay distinct.
     pub fn identifier(&self, text: &str) -> String {
         self.apply(text, false).0
+    }
+
+    /// Masks the signature of a finding, which has words of the messages that its `sentences` quote. Those words are no
+    /// longer in their place in a credential, so the signature loses the ones that only masked text has.
+    pub fn signature(&self, signature: &str, sentences: &[&str]) -> String {
+        let is_separator = |c: char| !c.is_alphanumeric();
+        let quoted = sentences.join("\n");
+        let shown = self.text(&quoted).0;
+        let shown: BTreeSet<&str> = shown.split(is_separator).collect();
+        let hidden: BTreeSet<&str> = quoted.split(is_separator).filter(|word| !shown.contains(word)).collect();
+        let signature = self.identifier(signature);
+        let words = signature.split_inclusive(is_separator);
+        let public: String = words.filter(|word| !hidden.contains(word.trim_end_matches(is_separator))).collect();
+        if public == signature { signature } else { public.trim_end().to_owned() }
     }
 
     /// Masks the text in a packet.
@@ -313,3 +328,6 @@ fn escape(text: &str) -> String {
 fn unescape(html: &str) -> String {
     ENTITIES.iter().fold(html.to_owned(), |text, (entity, character)| text.replace(entity, character))
 }
+
+#[cfg(test)]
+mod tests;

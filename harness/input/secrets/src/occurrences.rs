@@ -1,25 +1,21 @@
-//! Finds known values in a text, also where they are encoded or a message has cut them short.
+//! Finds known values in a text, also where they are encoded or cut short.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
+use std::path::Path;
 
 use aho_corasick::AhoCorasick;
-use base64::Engine;
-use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
-use percent_encoding::percent_decode_str;
+use duress_core::text::CUT_MARK;
+
+use crate::spellings::{self, Encoding, MIN_ENCODED_CHARS, UNMISTAKABLE_BYTES};
 
 /// Default passwords, and words of histories and reports. They mean something else nearly everywhere they occur.
 const COMMON: &str = "admin append async data default duress enqueue dequeue etcd example fail false guest info invalid \
     invoke leader local localhost main mariadb master mysql nats node pass password postgres primary rabbitmq read redis \
     register replica root secret server test token true unknown user valid write";
-/// A value of this length does not occur by coincidence, and neither does this much of a longer one.
-const UNMISTAKABLE_BYTES: usize = 10;
-/// This much of a value is recognized next to the mark of a cut.
-const MIN_CUT_BYTES: usize = 3;
-/// This many characters of Base64, which stand for five bytes, do not occur by coincidence.
-const MIN_BASE64_CHARS: usize = 6;
-/// The marks of a cut.
-const ELLIPSES: [&str; 2] = ["…", "..."];
+/// The mark with which programs show a cut. It also ends many of their sentences.
+const DOTS: &str = "...";
+/// A shorter part of a value is too often a coincidence, unless it is all that Duress has left of a word.
+const MIN_PART_BYTES: usize = 3;
 
 /// Whether an occurrence of `value` in arbitrary text is likely to be that value, and not a coincidence.
 pub(crate) fn is_distinctive(value: &str) -> bool {
@@ -41,62 +37,58 @@ pub(crate) fn stands_alone(text: &[u8], range: &Range<usize>) -> bool {
     range.len() >= UNMISTAKABLE_BYTES || starts_word && !is_word(text.get(range.end))
 }
 
-/// The ways in which programs and printed commands spell a value.
-fn spellings(value: &str) -> BTreeSet<String> {
-    let json = serde_json::Value::from(value).to_string();
-    let mut all = BTreeSet::from([
-        value.to_owned(),
-        json[1..json.len() - 1].to_owned(),
-        value.replace('\'', "''"),
-        value.replace('\'', "'\\''"),
-        value.replace('$', "$$"),
-        value.replace(' ', "+"),
-        percent_decode_str(value).decode_utf8_lossy().into_owned(),
-    ]);
-    // Logs are masked by line.
-    all.extend(value.lines().filter(|line| line.len() >= 16).map(str::to_owned));
-    all.retain(|spelling| is_distinctive(spelling));
-    all
-}
-
-/// The characters that depend only on `value` when it is encoded as part of a longer text, such as `user:password`.
-/// They differ for the three positions that its first byte can have in a group, so each comes with its position.
-fn base64_spellings(value: &str) -> BTreeSet<(String, usize)> {
-    let mut all = BTreeSet::new();
-    for offset in 0..3 {
-        let bytes = [&[0; 2][..offset], value.as_bytes()].concat();
-        let own = (offset * 8).div_ceil(6)..bytes.len() * 8 / 6;
-        if own.len() >= MIN_BASE64_CHARS {
-            all.extend(
-                [STANDARD_NO_PAD, URL_SAFE_NO_PAD]
-                    .map(|alphabet| (alphabet.encode(&bytes)[own.clone()].to_owned(), offset)),
-            );
-        }
-    }
-    all
-}
-
-/// The part of a value that the signature of a finding would keep, unless that is too little to recognize.
-fn as_signature(value: &str) -> Option<String> {
-    let words = value.split(|c: char| !c.is_alphanumeric());
-    let kept: Vec<&str> = words.filter(|word| word.len() > 1 && !word.contains(char::is_numeric)).collect();
-    Some(kept.join(" ")).filter(|signature| signature.len() >= UNMISTAKABLE_BYTES)
-}
+/// The place of an occurrence, and the index of its value.
+type Occurrence = (Range<usize>, usize);
 
 /// One spelling of a value.
 struct Needle {
     text: String,
     /// The index of the value.
     index: usize,
-    /// For Base64, the position of the value in its first group of three bytes.
-    base64_offset: Option<usize>,
+    encoding: Encoding,
+    /// A part of a path is another path, and no trace of this one.
+    is_path: bool,
+}
+
+impl Needle {
+    /// Whether the first `length` bytes, followed by `rest`, are this value cut short and not another word.
+    fn is_cut_after(&self, length: usize, rest: &[u8]) -> bool {
+        let (start, lost) = self.text.as_bytes().split_at(length);
+        let is_marked = [CUT_MARK, DOTS, "\n"].iter().any(|mark| rest.starts_with(mark.as_bytes()));
+        let Some(next) = rest.first().filter(|_| !is_marked) else { return true };
+        !next.is_ascii_alphanumeric() && !is_own_word(start, lost[0])
+    }
+
+    /// Whether the last `length` bytes, which follow `before`, are the rest of this value and not another word.
+    fn is_cut_before(&self, length: usize, before: &[u8]) -> bool {
+        let (lost, end) = self.text.as_bytes().split_at(self.text.len() - length);
+        let is_marked = [CUT_MARK, DOTS].iter().any(|mark| before.ends_with(mark.as_bytes()));
+        is_marked || !before.last().is_some_and(u8::is_ascii_alphanumeric) && !is_own_word(end, lost[lost.len() - 1])
+    }
+
+    /// Whether `text[part]`, which equals an end of this value and touches the `mark` of a cut, comes from the value.
+    fn is_source_of(&self, text: &[u8], part: &Range<usize>, mark: &str) -> bool {
+        if self.encoding != Encoding::Plain {
+            return part.len() >= MIN_ENCODED_CHARS;
+        }
+        let is_long = part.len() >= MIN_PART_BYTES;
+        if mark == CUT_MARK {
+            return is_long || stands_alone(text, part);
+        }
+        is_long && stands_alone(text, part) && !is_common(&String::from_utf8_lossy(&text[part.clone()]))
+    }
+}
+
+/// Whether a part of a value is a word of its own, as `production` is in `production-db-7`.
+fn is_own_word(part: &[u8], neighbour: u8) -> bool {
+    part.iter().all(u8::is_ascii_lowercase) && !neighbour.is_ascii_lowercase()
 }
 
 /// Searches for many values at once.
 pub(crate) struct Finder {
     needles: Vec<Needle>,
-    /// Finds the first [`UNMISTAKABLE_BYTES`] of each needle.
-    starts: AhoCorasick,
+    /// Finds the first [`UNMISTAKABLE_BYTES`] of each needle, and with the further patterns the last ones.
+    ends: AhoCorasick,
 }
 
 impl Finder {
@@ -104,96 +96,94 @@ impl Finder {
     pub(crate) fn new<'a>(values: impl Iterator<Item = &'a str>) -> Finder {
         let mut needles = Vec::new();
         for (index, value) in values.enumerate().filter(|(_, value)| is_distinctive(value)) {
-            let mut plain = spellings(value);
-            plain.extend(as_signature(value));
-            needles.extend(plain.into_iter().map(|text| Needle { text, index, base64_offset: None }));
-            needles.extend(base64_spellings(value).into_iter().map(|(text, offset)| Needle {
-                text,
-                index,
-                base64_offset: Some(offset),
-            }));
+            let spellings = spellings::all(value).into_iter().filter(|(text, _)| is_distinctive(text));
+            // A key in Base64 may start with a slash too.
+            let is_path = value.starts_with('/') && Path::new(value).exists();
+            needles.extend(spellings.map(|(text, encoding)| Needle { text, index, encoding, is_path }));
         }
-        let starts = needles.iter().map(|needle| &needle.text.as_bytes()[..needle.text.len().min(UNMISTAKABLE_BYTES)]);
-        let starts = AhoCorasick::new(starts).expect("bounded inputs have far fewer than 2^31 bytes of values");
-        Finder { needles, starts }
+        let texts = needles.iter().map(|needle| needle.text.as_bytes());
+        let firsts = texts.clone().map(|text| &text[..text.len().min(UNMISTAKABLE_BYTES)]);
+        let lasts = texts.map(|text| &text[text.len().saturating_sub(UNMISTAKABLE_BYTES)..]);
+        let ends =
+            AhoCorasick::new(firsts.chain(lasts)).expect("bounded inputs have far fewer than 2^31 bytes of values");
+        Finder { needles, ends }
     }
 
-    /// The place of each whole or partial occurrence, and the index of its value. Places may overlap.
-    pub(crate) fn find(&self, text: &str) -> Vec<(Range<usize>, usize)> {
-        let mut found = self.find_encoded(text, true);
-        if !self.needles.is_empty() {
-            for (at, mark) in ELLIPSES.iter().flat_map(|mark| text.match_indices(mark)) {
-                found.extend(self.next_to_cut(text.as_bytes(), at..at + mark.len()));
-            }
-        }
-        found.retain(|(range, _)| text.get(range.clone()).is_some());
-        found
+    /// All whole or partial occurrences. They may overlap.
+    pub(crate) fn find(&self, text: &str) -> Vec<Occurrence> {
+        self.search_decoded(text, |text| [self.by_ends(text, true), self.beside_marks(text)].concat())
     }
 
     /// Like [`Finder::find`], without the values that are cut short.
-    pub(crate) fn find_whole(&self, text: &str) -> Vec<(Range<usize>, usize)> {
-        let mut found = self.find_encoded(text, false);
+    pub(crate) fn find_whole(&self, text: &str) -> Vec<Occurrence> {
+        self.search_decoded(text, |text| self.by_ends(text, false))
+    }
+
+    /// Searches a text as it is, and without its URL encoding.
+    fn search_decoded(&self, text: &str, search: impl Fn(&[u8]) -> Vec<Occurrence>) -> Vec<Occurrence> {
+        if self.needles.is_empty() {
+            return Vec::new();
+        }
+        let mut found = search(text.as_bytes());
+        if text.contains('%') {
+            let (decoded, offsets) = percent_decoded(text.as_bytes());
+            for (range, index) in search(&decoded) {
+                found.push((offsets[range.start]..offsets[range.end], index));
+            }
+        }
         found.retain(|(range, _)| text.get(range.clone()).is_some());
         found
     }
 
-    fn find_encoded(&self, text: &str, accepts_cut: bool) -> Vec<(Range<usize>, usize)> {
-        let mut found = self.find_literal(text.as_bytes(), accepts_cut);
-        if !self.needles.is_empty() && text.contains('%') {
-            let (decoded, offsets) = percent_decoded(text.as_bytes());
-            for (range, index) in self.find_literal(&decoded, accepts_cut) {
-                found.push((offsets[range.start]..offsets[range.end], index));
-            }
-        }
-        found
-    }
-
-    fn find_literal(&self, text: &[u8], accepts_cut: bool) -> Vec<(Range<usize>, usize)> {
+    /// The occurrences that have one of the unmistakable ends of their value.
+    fn by_ends(&self, text: &[u8], accepts_cut: bool) -> Vec<Occurrence> {
         let mut found = Vec::new();
-        for hit in self.starts.find_overlapping_iter(text) {
-            let needle = &self.needles[hit.pattern().as_usize()];
+        for hit in self.ends.find_overlapping_iter(text) {
+            let needle = &self.needles[hit.pattern().as_usize() % self.needles.len()];
             let value = needle.text.as_bytes();
-            let length = value.iter().zip(&text[hit.start()..]).take_while(|(one, other)| one == other).count();
-            let range = hit.start()..hit.start() + length;
-            if length < value.len() && !(accepts_cut && is_cut(value, length, &text[range.end..])) {
-                continue;
-            }
-            if let Some(offset) = needle.base64_offset {
-                found.push((with_edges(text, range, offset), needle.index));
-            } else if stands_alone(text, &range) {
-                found.push((range, needle.index));
+            let may_be_cut = accepts_cut && !needle.is_path;
+            let range = if hit.pattern().as_usize() < self.needles.len() {
+                let length = common_length(value.iter(), text[hit.start()..].iter());
+                let end = hit.start() + length;
+                (length == value.len() || may_be_cut && needle.is_cut_after(length, &text[end..]))
+                    .then_some(hit.start()..end)
+            } else {
+                let length = common_length(value.iter().rev(), text[..hit.end()].iter().rev());
+                let start = hit.end() - length;
+                (length < value.len() && may_be_cut && needle.is_cut_before(length, &text[..start]))
+                    .then_some(start..hit.end())
+            };
+            match (range, needle.encoding) {
+                (Some(range), Encoding::Base64 { offset }) => {
+                    found.push((with_edges(text, range, offset), needle.index))
+                }
+                (Some(range), _) if stands_alone(text, &range) => found.push((range, needle.index)),
+                _ => {}
             }
         }
         found
     }
 
-    /// The starts of values before the `mark` of a cut, and their ends after it.
-    fn next_to_cut(&self, text: &[u8], mark: Range<usize>) -> Vec<(Range<usize>, usize)> {
+    /// The starts of values before the mark of a cut, and their ends after one.
+    fn beside_marks(&self, text: &[u8]) -> Vec<Occurrence> {
         let mut found = Vec::new();
-        // Test runners print long rows of dots.
-        let is_text = |byte: Option<&u8>| byte.is_some_and(|byte| *byte != b'.' && !byte.is_ascii_whitespace());
-        let follows_text = is_text(text[..mark.start].last());
-        let precedes_text = is_text(text.get(mark.end));
-        if !follows_text && !precedes_text {
-            return found;
-        }
-        for Needle { text: value, index, base64_offset } in &self.needles {
-            let value = value.as_bytes();
-            // The start of a path is another path.
-            if value.starts_with(b"/") {
-                continue;
-            }
-            // Longer starts are found without a mark.
-            let mut lengths = (MIN_CUT_BYTES..value.len().min(UNMISTAKABLE_BYTES)).rev();
-            let start = lengths.find(|length| follows_text && text[..mark.start].ends_with(&value[..*length]));
-            let mut lengths = (MIN_CUT_BYTES..if precedes_text { value.len() } else { 0 }).rev();
-            let end = lengths.find(|length| text[mark.end..].starts_with(&value[value.len() - length..]));
-            let start = start.map(|length| mark.start - length..mark.start);
-            for range in start.into_iter().chain(end.map(|length| mark.end..mark.end + length)) {
-                let is_part =
-                    if base64_offset.is_some() { range.len() >= MIN_BASE64_CHARS } else { stands_alone(text, &range) };
-                if is_part && !is_common(&String::from_utf8_lossy(&text[range.clone()])) {
-                    found.push((range, *index));
+        for mark in [CUT_MARK, DOTS] {
+            for at in memchr::memmem::find_iter(text, mark) {
+                let (before, after) = (&text[..at], &text[at + mark.len()..]);
+                // Test runners print long rows of dots.
+                if before.ends_with(b".") && after.starts_with(b".") {
+                    continue;
+                }
+                for needle in self.needles.iter().filter(|needle| !needle.is_path) {
+                    let value = needle.text.as_bytes();
+                    // Longer parts are found without a mark.
+                    let lengths = (1..value.len().min(UNMISTAKABLE_BYTES)).rev();
+                    let start = lengths.clone().find(|length| before.ends_with(&value[..*length]));
+                    let end = lengths.clone().find(|length| after.starts_with(&value[value.len() - length..]));
+                    let start = start.map(|length| at - length..at);
+                    let end = end.map(|length| at + mark.len()..at + mark.len() + length);
+                    let parts = start.into_iter().chain(end).filter(|part| needle.is_source_of(text, part, mark));
+                    found.extend(parts.map(|part| (part, needle.index)));
                 }
             }
         }
@@ -201,14 +191,8 @@ impl Finder {
     }
 }
 
-/// Whether the first `length` bytes of `value`, followed by `rest`, are that value cut short and not another word.
-fn is_cut(value: &[u8], length: usize, rest: &[u8]) -> bool {
-    let is_marked =
-        rest.is_empty() || rest[0] == b'\n' || ELLIPSES.iter().any(|mark| rest.starts_with(mark.as_bytes()));
-    // `production` is a word of its own, although `production-db-7` starts with it.
-    let is_word = value[..length].iter().all(u8::is_ascii_lowercase) && !value[length].is_ascii_lowercase();
-    // The start of a path is another path.
-    !value.starts_with(b"/") && (is_marked || !rest[0].is_ascii_alphanumeric() && !is_word)
+fn common_length<'a>(one: impl Iterator<Item = &'a u8>, other: impl Iterator<Item = &'a u8>) -> usize {
+    one.zip(other).take_while(|(one, other)| one == other).count()
 }
 
 /// Extends a range of Base64 by the characters that have some bits of the value, and by the padding.
@@ -220,15 +204,21 @@ fn with_edges(text: &[u8], mut range: Range<usize>, offset: usize) -> Range<usiz
     range
 }
 
-/// A text without its `%XX` escapes, and the original offset of each byte and of the end. Encoders differ in the
-/// characters that they escape and in the case of the digits, so no list of encoded spellings would be complete.
+/// A text without its `%XX` escapes, and the original offset of each byte and of the end. An escape that a cut has split
+/// belongs to the byte before it.
 fn percent_decoded(text: &[u8]) -> (Vec<u8>, Vec<usize>) {
     let digit = |at: usize| char::from(*text.get(at)?).to_digit(16);
-    let (mut decoded, mut offsets, mut at) = (Vec::new(), vec![0], 0);
+    let mut decoded = Vec::new();
+    let mut offsets = vec![0];
+    let mut at = 0;
     while at < text.len() {
+        let split_escape_end = at + 1 + usize::from(digit(at + 1).is_some());
         if let (b'%', Some(high), Some(low)) = (text[at], digit(at + 1), digit(at + 2)) {
             decoded.push((high * 16 + low) as u8);
             at += 3;
+        } else if text[at] == b'%' && text[split_escape_end..].starts_with(CUT_MARK.as_bytes()) {
+            offsets.pop();
+            at = split_escape_end;
         } else {
             decoded.push(text[at]);
             at += 1;
@@ -240,6 +230,9 @@ fn percent_decoded(text: &[u8]) -> (Vec<u8>, Vec<usize>) {
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+
     use super::*;
 
     /// Of overlapping occurrences, a mask replaces the longest.
@@ -261,6 +254,10 @@ mod tests {
             ("bad key 'sk7Qw2Lm9Xc4' in line 3", Some("sk7Qw2Lm9Xc4")),
             ("bad key sk7Q…`", Some("sk7Q")),
             ("…4Vb8N was refused", Some("4Vb8N")),
+            ("bad key s…", Some("s")),
+            ("loading keys…", None),
+            ("stderr: 2Lm9Xc4Vb8N was refused", Some("2Lm9Xc4Vb8N")),
+            ("0x6865726F6E00", Some("6865726F6E")),
             ("in production, task7Q...", None),
             ("Basic YXBwOmhlcm9u", Some("mhlcm9u")),
         ] {

@@ -40,7 +40,7 @@ pub fn splice(text: &str, mut edits: Vec<(Range<usize>, String)>) -> (String, us
 
 /// The limit on the secrets of the environment and of `.env` files.
 const MAX_AMBIENT: usize = 1_000;
-/// A shorter value of the environment or of a cookie is more likely to be a setting.
+/// A shorter value of a cookie, or of a variable such as `AUTH` or `SORT_KEY`, is more likely to be a setting.
 pub(crate) const MIN_AMBIENT_BYTES: usize = 6;
 
 /// One credential.
@@ -100,7 +100,7 @@ impl Secrets {
         self.iter().filter(|secret| self.is_masked_everywhere(&secret.value))
     }
 
-    fn is_masked_everywhere(&self, value: &str) -> bool {
+    pub(crate) fn is_masked_everywhere(&self, value: &str) -> bool {
         let mut places = self.public_names.match_indices(value).map(|(at, _)| at..at + value.len());
         is_distinctive(value) && !places.any(|place| stands_alone(self.public_names.as_bytes(), &place))
     }
@@ -150,7 +150,8 @@ impl Secrets {
             let secret = &value[found.range.clone()];
             // A variable such as `GIT_ASKPASS` names a file.
             let is_path = secret.starts_with('/') && Path::new(secret).exists();
-            if secret.len() >= min_bytes && is_distinctive(secret) && !is_path && self.list.len() < MAX_AMBIENT {
+            let is_long_enough = secret.len() >= min_bytes || detect::hint(&found.name) == Some(Hint::Password);
+            if is_long_enough && is_distinctive(secret) && !is_path && self.list.len() < MAX_AMBIENT {
                 self.add_as(value, &found, place, true);
             }
         }

@@ -1,6 +1,7 @@
 //! The place from which a secret came: finds it for a value, and reads the value from it again.
 
 use std::fmt;
+use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::passages::Passages;
 use crate::project::{ProjectFiles, VariableFile};
 use crate::secrets::Secrets;
-use crate::variable_file;
+use crate::{detect, variable_file};
 
 /// A variable of the environment, a variable of a `.env` file, or a YAML file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -61,6 +62,27 @@ impl Source {
             .or_else(|| variable_files.find_map(in_variable_file))
             .or_else(|| documents.yaml.iter().find_map(in_yaml))
             .or_else(|| in_variables(&variable_file::environment()))
+    }
+
+    /// The variable of a `.env` file or of the environment that has `value` as a credential, by its name or its position.
+    pub(crate) fn secret_variable(value: &str, here: &Path) -> Option<Source> {
+        let in_variables = |variables: &[(String, String)]| {
+            variables.iter().find_map(|(name, text)| {
+                let found = detect::in_assignment(name, text);
+                let Range { start, end } = found.into_iter().find(|found| text[found.range.clone()] == *value)?.range;
+                // As in `app:` of `//app:password@db`.
+                let after = text[..start].rsplit(['/', ' ', '&', ';']).next().unwrap_or_default().to_owned();
+                let source =
+                    Source { variable: Some(name.clone()), after, until: text[end..].chars().next(), file: None };
+                (Passages::of_text(text).extract(&source.after, source.until)? == value).then_some(source)
+            })
+        };
+        let project = ProjectFiles::around(here);
+        let mut files = project.variable_files.iter().chain(&project.documents().variable_files);
+        let in_file = |file: &VariableFile| {
+            Some(Source { file: Some(relative(&file.path, here)?), ..in_variables(&file.variables)? })
+        };
+        files.find_map(in_file).or_else(|| in_variables(&variable_file::environment()))
     }
 
     /// The environment variable `name`.

@@ -7,6 +7,8 @@
 //!   API_KEY: {file: .env, variable: API_KEY}
 //! ```
 
+use std::collections::BTreeMap;
+
 use serde_yaml::Value;
 
 use crate::detect::MARK;
@@ -29,9 +31,17 @@ impl StoredScenario {
         let mut values = Values::default();
         let Some(here) = directory(&scenario) else { return StoredScenario { yaml, values } };
         let list = Inventory::new(scenario.clone(), &[]).secrets;
-        secrets::visit(&mut scenario, &mut |text, _| {
-            // A default such as `postgres` is also an ordinary word, so it is not replaced.
-            let edits = list.edits(text, &[]);
+        let mut sources = BTreeMap::new();
+        secrets::visit(&mut scenario, &mut |text, mut found| {
+            // A password such as `postgres` is also an ordinary word, so only its position shows it. It is public
+            // already if the scenario's own text has it.
+            found.retain(|found| {
+                let value = &text[found.range.clone()];
+                let find_source = || Source::secret_variable(value, &here);
+                !list.is_masked_everywhere(value)
+                    && sources.entry(value.to_owned()).or_insert_with(find_source).is_some()
+            });
+            let edits = list.edits(text, &found);
             let stored = splice(text, edits).0;
             for secret in list.iter() {
                 let token = token(&secret.variable);
@@ -48,7 +58,11 @@ impl StoredScenario {
         let mut references = References::of(&scenario);
         let scenario_name = scenario["name"].as_str().unwrap_or_default();
         for (name, value) in &values.0 {
-            references.0.insert(name.clone(), Source::find(value, &here, scenario_name, &list));
+            let source = match list.is_masked_everywhere(value) {
+                true => Source::find(value, &here, scenario_name, &list),
+                false => sources.remove(value).flatten(),
+            };
+            references.0.insert(name.clone(), source);
         }
         scenario[KEY] = serde_yaml::to_value(references).expect("references are plain data with UTF-8 paths");
         StoredScenario { yaml: serde_yaml::to_string(&scenario).expect("parsed YAML can be written"), values }

@@ -2,6 +2,7 @@
 
 use duress_checker_api::{DeadEnd, Report};
 use duress_core::history::{Conventions, KnownEffect, Operation, Outcome, Value};
+use duress_core::text::shorten;
 
 /// The maximum number of operations in a readable timeline.
 const MAX_ROWS: usize = 200;
@@ -169,10 +170,5 @@ fn label(operation: &Operation, conventions: Conventions) -> String {
 
 /// A text of bounded length, without control characters.
 fn short(text: &str) -> String {
-    let clean = |c: char| if c.is_control() { ' ' } else { c };
-    let mut short: String = text.chars().map(clean).take(MAX_LABEL_CHARS).collect();
-    if text.chars().nth(MAX_LABEL_CHARS).is_some() {
-        short.push('…');
-    }
-    short
+    shorten(text, MAX_LABEL_CHARS).replace(char::is_control, " ")
 }

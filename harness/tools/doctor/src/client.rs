@@ -8,6 +8,7 @@ use std::sync::mpsc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use duress_core::text::shorten;
 use duress_engine::process_group::ProcessGroup;
 use serde_json::Value;
 
@@ -70,7 +71,7 @@ impl ClientProcess {
                 ));
             }
         };
-        let excerpt: String = line.chars().take(200).collect();
+        let excerpt = shorten(&line, 200);
         let fix = "Reply with one line such as {\"type\": \"ok\", \"value\": 5}, and write logs to standard error";
         let reply: Value =
             serde_json::from_str(&line).map_err(|e| Diagnosis::new(format!("{excerpt:?} is not JSON: {e}"), fix))?;

@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 
 use duress_core::history::Host;
 use duress_core::plugin::Opts;
+use duress_core::text::shorten;
 
 /// Replaces every placeholder with the result of `resolve`.
 pub(crate) fn fill(text: &str, resolve: &mut dyn FnMut(&str) -> Result<String, String>) -> Result<String, String> {
@@ -39,8 +40,7 @@ pub(crate) fn fill_in_context(
             continue;
         }
         let Some(end) = closing_brace(rest) else {
-            let shown: String = rest.chars().take(30).collect();
-            return Err(format!("`{shown}` has no closing brace"));
+            return Err(format!("`{}` has no closing brace", shorten(rest, 30)));
         };
         let inner = &rest[1..end];
         match escaped {

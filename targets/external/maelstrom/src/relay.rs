@@ -309,7 +309,7 @@ impl Relay {
                 }
                 bytes.clear();
             } else if bytes.len() >= MAX_LINE {
-                self.violation("a line on stdout is longer than 64 MiB", &String::from_utf8_lossy(&bytes[..100]));
+                self.violation("a line on stdout is longer than 64 MiB", &String::from_utf8_lossy(&bytes[..1000]));
                 bytes.clear();
             }
         }

@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use duress_adapter::{LineReader, MonitorReport};
 use duress_core::history::syntax::{from_exact_json, unescape_wide_integers};
 use duress_core::history::{Host, NodeReport};
+use duress_core::text;
 use duress_invariants::observed::{Entry, LOG_SOURCE, MAX_RECORDS, Reading, TERM};
 use duress_logs::Line;
 use regex_lite::Regex;
@@ -82,10 +83,11 @@ impl Collector {
 
 /// Replaces the end of a long value by a hash, so that different values stay different.
 fn shorten(value: &mut SmolStr) {
-    if let Some((end, _)) = value.char_indices().nth(MAX_CHARS) {
+    let start = text::shorten(value, MAX_CHARS);
+    if start != value.as_str() {
         let mut hasher = DefaultHasher::new();
         value.hash(&mut hasher);
-        *value = format!("{}... ({:016x})", &value[..end], hasher.finish()).into();
+        *value = format!("{start} ({:016x})", hasher.finish()).into();
     }
 }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use duress_clients::Server;
 use duress_core::plugin::admin::{StepResult, StepStatus};
+use duress_core::text::shorten;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper::header::HOST;
@@ -257,11 +258,11 @@ fn extract_value(mut result: StepResult, pattern: Option<&Regex>, every_match: b
         }
         value = found.join("\n").trim_end_matches('\n').to_owned();
     }
-    result.value = value.chars().take(MAX_QUOTED_CHARS).collect();
-    if result.value.len() < value.len() {
+    result.value = shorten(&value, MAX_QUOTED_CHARS).into_owned();
+    if result.value != value {
         let mut hasher = DefaultHasher::new();
         value.hash(&mut hasher);
-        result.value += &format!("… (hash {:016x})", hasher.finish());
+        result.value += &format!(" (hash {:016x})", hasher.finish());
     }
     result
 }

@@ -288,3 +288,28 @@ fn a_quoted_line_that_is_cut_within_a_secret_hides_its_start() {
     let output = search(&here, "hunt --faults pause --runs 1 --jobs 1", 254);
     assert!(output.contains("…`"), "{output}");
 }
+
+/// The log checker quotes 200 characters of a line, and a signature has the plain words of its message.
+#[requires("x86_64", "userns", "ptrace")]
+#[test]
+fn no_finding_has_a_fragment_of_a_secret() {
+    let here = Workspace::new();
+    here.write(".env", "SIGNING_PASSWORD='zebra crossing/7'\nAPI_KEY=QZ81xk29fj30dk41\n");
+    let node = r#"
+. ./.env
+sleep 0.3
+echo "panic: refused zebra%20crossing%2F7 and $(printf %s "$API_KEY" | od -An -tx1 | tr -d ' ')"
+printf 'panic: %0190d %s\n' 0 "$API_KEY"
+printf 'panic: %0171d postgres://app:un%s@db\n' 0 listed77
+exec sleep 100"#;
+    here.write("node.sh", node);
+    let target = "{kind: exec, nodes: 1, command: [sh, -c, 'cd {here} && . ./node.sh']}";
+    here.write("app.yaml", &format!("{{target: {target}, workload: idle, duration: 1s, faults: none}}"));
+    let output = run(&here, "run app.yaml --backend sim --seed 1 --verbose", 1);
+    here.assert_verdict("app", "log-patterns", "invalid");
+    let results = here.read("duress-runs/app/latest/results.json");
+    assert_eq!(results.matches('…').count(), 2, "{results}");
+    for fragment in ["zebra", "515a3831", "QZ…", "unlis"] {
+        assert!(!output.contains(fragment) && !results.contains(fragment), "{fragment}: {output}{results}");
+    }
+}

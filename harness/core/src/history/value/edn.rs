@@ -434,11 +434,7 @@ pub fn unclosed(at: usize, open: u8) -> SyntaxError {
 
 /// Truncates and escapes input for use in a message.
 pub fn quote(text: &str) -> String {
-    let mut quoted: String = text.chars().take(40).flat_map(char::escape_debug).collect();
-    if text.chars().nth(40).is_some() {
-        quoted.push('…');
-    }
-    quoted
+    crate::text::shorten(text, 40).chars().flat_map(char::escape_debug).collect()
 }
 
 /// A syntax error at a byte offset, not yet resolved to a line and column.

@@ -10,7 +10,7 @@ pub(crate) fn words(line: &str) -> Vec<Range<usize>> {
     while let Some(skipped) = line[at..].find(|c: char| !c.is_whitespace() && !",[(".contains(c)) {
         let start = at + skipped;
         if let Some(word) = quoted(line, start) {
-            at = word.end + 1;
+            at = line.ceil_char_boundary(word.end + 1);
             words.push(word);
         } else {
             at = line[start..].find(char::is_whitespace).map_or(line.len(), |length| start + length);

@@ -75,3 +75,14 @@ fn a_secret_of_the_command_line_is_known_only_to_its_own_command() {
         "{error}"
     );
 }
+
+#[test]
+fn a_weak_password_of_a_private_file_is_replaced_in_its_position() {
+    let here = tempfile::tempdir().unwrap();
+    fs::write(here.path().join(".env"), "DB_PASSWORD=postgres\nCACHE=redis://app:41@cache").unwrap();
+    let text = "target: {command: [postgres], environment: {DB_PASSWORD: postgres, CACHE: 'redis://app:41@cache'}}";
+    let original = resolved(text, here.path());
+    let stored = StoredScenario::new(original.clone()).yaml;
+    assert_eq!((stored.matches("postgres").count(), stored.contains(":41@")), (1, false), "{stored}");
+    assert_eq!(restore(&stored, &Values::default()).unwrap(), original);
+}

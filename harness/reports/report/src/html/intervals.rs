@@ -2,6 +2,7 @@
 
 use duress_checker_api::{Bar, text};
 use duress_core::history::Time;
+use duress_core::text::shorten;
 use maud::{Markup, html};
 
 /// Dimensions in pixels.
@@ -53,8 +54,7 @@ fn label(lane: usize, width: usize, name: &str) -> Markup {
 
 fn bar(lane: usize, (x, length): (usize, usize), caption: &str, tooltip: &str) -> Markup {
     let y = lane * LANE + 8;
-    let ellipsis = caption.chars().nth(length / 7).map(|_| '…');
-    let caption: String = caption.chars().take(length / 7).chain(ellipsis).collect();
+    let caption = shorten(caption, length / 7);
     html! {
         g.bar.ok {
             title { (tooltip) }

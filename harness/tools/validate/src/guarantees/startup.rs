@@ -1,8 +1,6 @@
 //! Explains a run that ended before its first fault.
 
-use std::fs::{self, File};
-use std::io::{Read, Seek, SeekFrom};
-use std::path::Path;
+use std::fs;
 
 use duress_engine::{ControllerFailure, program_sim};
 
@@ -15,13 +13,6 @@ const MAX_TAIL_BYTES: u64 = 64 << 10;
 /// The limit on a quoted line of a log.
 const MAX_LINE_CHARS: usize = 200;
 
-fn tail(path: &Path) -> Option<String> {
-    let (mut file, mut bytes) = (File::open(path).ok()?, Vec::new());
-    file.seek(SeekFrom::Start(file.metadata().ok()?.len().saturating_sub(MAX_TAIL_BYTES))).ok()?;
-    file.take(MAX_TAIL_BYTES).read_to_end(&mut bytes).ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned())
-}
-
 /// The reason that the servers never formed a cluster, with the last error in each server's log. `None` if they did, or
 /// if the harness failed.
 pub(super) fn not_formed(run: &RealRun) -> Option<String> {
@@ -29,7 +20,7 @@ pub(super) fn not_formed(run: &RealRun) -> Option<String> {
     let mut nodes: Vec<_> = fs::read_dir(run.directory.as_ref()?.path().join("nodes")).ok()?.flatten().collect();
     nodes.sort_by_key(fs::DirEntry::file_name);
     let logged = nodes.iter().filter_map(|node| {
-        let log = tail(&node.path().join("log"))?;
+        let log = duress_logs::tail(&node.path().join("log"), MAX_TAIL_BYTES).ok()?;
         // PostgreSQL logs each refused readiness probe as fatal.
         let is_error = |line: &&str| {
             !line.starts_with("duress")

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use duress_checker_api::{Bar, FaultSpan, Report, RunView, Verdict};
 use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Stage, Time, Value};
+use duress_core::text::shorten;
 use serde::Serialize;
 
 use self::axis::{TimeAxis, micros};
@@ -256,7 +257,7 @@ fn label(operation: &Operation) -> String {
     let by = operation.node.as_ref().map_or_else(String::new, |node| format!(" by {node}"));
     let term = operation.term.filter(|term| *term > 0).map_or_else(String::new, |term| format!(" in term {term}"));
     let label = format!("{} → {answer}{by}{term}", operation.op);
-    if label.len() <= MAX_LABEL_CHARS { label } else { label.chars().take(MAX_LABEL_CHARS).chain(['…']).collect() }
+    shorten(&label, MAX_LABEL_CHARS).into_owned()
 }
 
 fn aggregated(
