@@ -1,8 +1,6 @@
 //! Prepares a program's text for a message of ours.
 
-use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::path::Path;
 
 use duress_core::text::{CUT_MARK, shorten};
 
@@ -12,11 +10,10 @@ pub fn one_line(text: &str, max_chars: usize) -> String {
 }
 
 /// The last `max_bytes` of a log, after the [`CUT_MARK`] if it has more.
-pub fn tail(log: &Path, max_bytes: u64) -> io::Result<String> {
-    let mut file = File::open(log)?;
-    let start = file.metadata()?.len().saturating_sub(max_bytes);
-    file.seek(SeekFrom::Start(start))?;
+pub fn tail(mut log: impl Read + Seek, max_bytes: u64) -> io::Result<String> {
+    let start = log.seek(SeekFrom::End(0))?.saturating_sub(max_bytes);
+    log.seek(SeekFrom::Start(start))?;
     let mut bytes = if start > 0 { Vec::from(CUT_MARK) } else { Vec::new() };
-    file.take(max_bytes).read_to_end(&mut bytes)?;
+    log.take(max_bytes).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -1,6 +1,7 @@
 //! Errors that abort a run.
 
 use std::fmt;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -149,7 +150,7 @@ const MAX_LINE_CHARS: usize = 300;
 impl LogTail {
     pub(crate) fn read(log: &Path) -> LogTail {
         // An unreadable log is treated as empty; the error still gives its path.
-        let tail = duress_logs::tail(log, MAX_TAIL_BYTES).unwrap_or_default();
+        let tail = File::open(log).and_then(|file| duress_logs::tail(file, MAX_TAIL_BYTES)).unwrap_or_default();
         LogTail(duress_logs::without_escapes(&tail).into_owned())
     }
 

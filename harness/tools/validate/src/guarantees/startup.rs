@@ -1,6 +1,6 @@
 //! Explains a run that ended before its first fault.
 
-use std::fs;
+use std::fs::{self, File};
 
 use duress_engine::{ControllerFailure, program_sim};
 
@@ -20,7 +20,7 @@ pub(super) fn not_formed(run: &RealRun) -> Option<String> {
     let mut nodes: Vec<_> = fs::read_dir(run.directory.as_ref()?.path().join("nodes")).ok()?.flatten().collect();
     nodes.sort_by_key(fs::DirEntry::file_name);
     let logged = nodes.iter().filter_map(|node| {
-        let log = duress_logs::tail(&node.path().join("log"), MAX_TAIL_BYTES).ok()?;
+        let log = duress_logs::tail(File::open(node.path().join("log")).ok()?, MAX_TAIL_BYTES).ok()?;
         // PostgreSQL logs each refused readiness probe as fatal.
         let is_error = |line: &&str| {
             !line.starts_with("duress")
