@@ -21,12 +21,15 @@ impl Nemesis {
         resolved.hosts.iter().all(|host| self.cluster.node_index(host).is_some_and(|node| self.cluster.can_move(node)))
     }
 
-    /// Moves the hosts and starts their nodes again.
-    pub(super) async fn move_nodes(
+    /// Gives the hosts their new addresses, if the fault has any.
+    pub(super) async fn move_hosts(
         self: &Arc<Self>,
         resolved: &ResolvedFault,
         state: &mut super::FaultState,
     ) -> Result<(), RunError> {
+        if !matches!(resolved.effect, Effect::Hosts(HostFault::NewAddress | HostFault::Failover)) {
+            return Ok(());
+        }
         let keeps_address = resolved.effect == Effect::Hosts(HostFault::Failover) && self.cluster.dns.is_none();
         state.moved.retain(|host, _| !resolved.hosts.contains(host));
         for host in resolved.hosts.iter().filter(|_| !keeps_address) {
@@ -34,7 +37,7 @@ impl Nemesis {
             let moved = blocking(move || cluster.renumber(node)).await??;
             state.moved.insert(host.clone(), moved);
         }
-        self.heal_process_fault(resolved, HostFault::Kill, state).await
+        Ok(())
     }
 
     /// Verifies that the nodes are down or, after the heal, reachable only at their new addresses.

@@ -304,6 +304,9 @@ impl Nemesis {
                     let boot = move || booting.iter().try_for_each(|disk| disk.wait_until_up());
                     self.until_heal(boxed(async { Ok(blocking(boot).await??) })).await?;
                 }
+                // A host that is reachable at its old address resets the connections that a failover must leave hanging.
+                boxed(self.forget_connections(&active, state)).await?;
+                boxed(self.move_hosts(&active.resolved, state)).await?;
                 boxed(self.end_silence(&active, state)).await?;
                 self.undo(&active, state).await?;
                 // The following measurement waits for starting nodes.
@@ -431,7 +434,9 @@ impl Nemesis {
                 boxed(ready(self.heal_requests(active, fault, &mut state.requests)))
             }
             Effect::Hosts(fault) if fault.needs_disk() => boxed(self.heal_disk_fault(active, fault, state)),
-            Effect::Hosts(HostFault::NewAddress | HostFault::Failover) => boxed(self.move_nodes(resolved, state)),
+            Effect::Hosts(HostFault::NewAddress | HostFault::Failover) => {
+                boxed(self.heal_process_fault(resolved, HostFault::Kill, state))
+            }
             Effect::Hosts(fault) => boxed(self.heal_process_fault(resolved, fault, state)),
             Effect::Admin(AdminFault::Data(ref fault)) => boxed(self.heal_data_fault(active, fault, state)),
             Effect::Admin(_) => infallible(ready(())),

@@ -47,8 +47,8 @@ impl Nemesis {
         self.inject_link_fault(&isolation, LinkFault::Cut, state, real).await
     }
 
-    /// Restores the hosts' links. After a power loss or a failover, their kernels first forget all connections.
-    pub(super) async fn end_silence(
+    /// After a power loss or a failover, makes the hosts' kernels forget all connections. Their links must still be cut.
+    pub(super) async fn forget_connections(
         self: &Arc<Self>,
         active: &InjectedFault,
         state: &mut FaultState,
@@ -59,6 +59,16 @@ impl Nemesis {
             let forget = move || hosts.iter().map(|host| cluster.site.forget_connections(host)).sum();
             state.forgotten_connections.insert(active.number, blocking(forget).await?);
         }
+        Ok(())
+    }
+
+    /// Restores the hosts' links.
+    pub(super) async fn end_silence(
+        self: &Arc<Self>,
+        active: &InjectedFault,
+        state: &mut FaultState,
+    ) -> Result<(), RunError> {
+        let Some(isolation) = self.isolation(&active.resolved) else { return Ok(()) };
         self.heal_link_fault(&isolation, LinkFault::Cut, state).await
     }
 
