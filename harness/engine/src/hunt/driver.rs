@@ -123,8 +123,7 @@ impl<'a> Hunt<'a> {
 
     /// The time limit of the search. Its default grows with the checklist.
     pub fn time_limit(&self) -> Option<Duration> {
-        let default = self.request.time_limit().map(|limit| limit.max(self.executor.min_default_time()));
-        self.request.options.time.or(default)
+        self.request.time_limit_for(self.executor.min_default_time())
     }
 
     /// The time by which the hunt can outlast that limit.

@@ -130,6 +130,8 @@ pub struct HuntRequest {
     pub confirm: usize,
     /// The number of seeds before the first that belong to other shards of the same hunt.
     pub preceding: u64,
+    /// The time that earlier attempts have taken from the time limit.
+    pub spent: Duration,
     /// The earlier results.
     pub resume: Resume,
     /// The scenario's file, or another of its project, by which a repro finds its programs in another checkout.
@@ -162,6 +164,7 @@ impl HuntRequest {
             tries: 1,
             confirm: 0,
             preceding: 0,
+            spent: Duration::ZERO,
             resume: Resume::No,
             source: None,
             progress,
@@ -170,7 +173,13 @@ impl HuntRequest {
 
     /// The time limit of the search, with its default. A long checklist [extends](super::Hunt::time_limit) the default.
     pub fn time_limit(&self) -> Option<Duration> {
-        let default = Duration::from_secs(if self.backend.is_some() { 600 } else { 60 });
-        self.options.time.or(self.options.seeds.is_none().then_some(default))
+        self.time_limit_for(Duration::ZERO)
+    }
+
+    /// The time limit of a search whose default must be at least `min_default`.
+    pub(super) fn time_limit_for(&self, min_default: Duration) -> Option<Duration> {
+        let default = Duration::from_secs(if self.backend.is_some() { 600 } else { 60 }).max(min_default);
+        let limit = self.options.time.or(self.options.seeds.is_none().then_some(default))?;
+        Some(limit.saturating_sub(self.spent))
     }
 }

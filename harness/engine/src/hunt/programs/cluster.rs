@@ -162,6 +162,7 @@ impl<'a> ClusterRunner<'a> {
         let lacks_control = self.batch.is_simulated() && failed.is_empty() && is_overdue();
         let mut outcome = self.summarize(scenario, run, failed, purpose)?;
         if lacks_control {
+            outcome.lacks_control = true;
             let reason = "The run had to be compared with one without faults, which was abandoned after two minutes.";
             outcome.undecided.get_or_insert(Undecided::new(Class::Inconclusive, reason));
         }

@@ -52,6 +52,9 @@ pub(super) struct RunOutcome {
     /// Whether the run was simulated, and no isolated run has confirmed it.
     #[serde(default)]
     pub(super) is_unconfirmed: bool,
+    /// Whether its verdict needs a run without faults, which was abandoned.
+    #[serde(default)]
+    pub(super) lacks_control: bool,
     /// Whether the run had faults, and none of them was verified to take effect.
     #[serde(default)]
     pub(super) is_undisturbed: bool,
@@ -125,7 +128,7 @@ impl RunOutcome {
             failed: self.failed.clone(),
             undecided: self.undecided.clone(),
             is_aborted: self.failed.is_empty()
-                && self.simulation.as_ref().is_some_and(|record| record.aborted.is_some()),
+                && (self.lacks_control || self.simulation.as_ref().is_some_and(|record| record.aborted.is_some())),
             is_undisturbed: self.is_undisturbed,
             features,
             kept: kept.unwrap_or_default(),

@@ -38,7 +38,7 @@ impl<'a> HuntShard<'a> {
         mut request: HuntRequest,
     ) -> Result<HuntShard<'a>, Failure> {
         let seeds = file.shard().seeds(scenario.seed.unwrap_or_default(), request.options.seeds)?;
-        let (length, limit) = (seeds.end - seeds.start, request.time_limit());
+        let length = seeds.end - seeds.start;
         let fits = |totals: &Totals| {
             totals.runs.saturating_sub(totals.checklist.runs) <= length + 1
                 && totals.processes.is_some() == request.backend.is_some()
@@ -48,13 +48,12 @@ impl<'a> HuntShard<'a> {
             Some(_) => return Err(file.unresumable("the results are not those of this hunt")),
             None => None,
         };
-        let elapsed = earlier.as_ref().map(|totals| totals.elapsed).unwrap_or_default();
+        request.spent = earlier.as_ref().map(|totals| totals.elapsed).unwrap_or_default();
         request.resume = earlier.map_or(Resume::No, Resume::From);
         // Without --runs, the blocks are not parts of one sequence.
         request.preceding = request.options.seeds.map_or(0, |_| seeds.start - scenario.seed.unwrap_or_default());
         let options = &mut request.options;
         (options.seeds, options.regressions) = (options.seeds.map(|_| length), None);
-        options.time = limit.map(|limit| limit.saturating_sub(elapsed));
         // Only runs of processes leave files. Resuming reopens the latest hunt in a directory, so each shard has its own.
         options.out = options.out.take().filter(|_| request.backend.is_some()).map(|out| out.join(file.shard().name()));
         Ok(HuntShard { scenario: Scenario { seed: Some(seeds.start), ..scenario.clone() }, request, file })
