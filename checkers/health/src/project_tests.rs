@@ -1,9 +1,12 @@
-//! The `commands` checker for a project's ordinary tests. They may fail under faults, so only the final commands count.
+//! The `commands` checker for a project's ordinary tests. They may fail under faults, so only the final commands count,
+//! and the executions that were held during the faults.
+
+use std::collections::BTreeMap;
 
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings, Table, text};
-use duress_core::history::Time;
-use duress_core::history::commands::{CommandRecord, CommandStatus};
+use duress_core::history::commands::{CommandRecord, CommandStatus, HeldTest, HoldOutcome};
+use duress_core::history::{Time, TypedFact};
 
 use crate::commands::NAME;
 
@@ -29,6 +32,13 @@ struct Executions<'r> {
     ended: Time,
 }
 
+/// One violation.
+struct Failure {
+    signature: String,
+    summary: String,
+    time: Time,
+}
+
 impl ProjectTests {
     /// The meaning of a valid verdict.
     pub fn claim(&self) -> String {
@@ -51,7 +61,7 @@ impl ProjectTests {
         } else {
             all.push("Tests that failed under faults were excused, so wrong replies during a fault go unnoticed.");
             if !self.has_audit {
-                all.push("No audit checked that earlier data survived.");
+                all.push("No audit checked the data of earlier executions.");
             }
         }
         all
@@ -82,7 +92,8 @@ impl Checker for ProjectTests {
     fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
         let records = CommandRecord::all(run.events);
         let all = final_commands(&records);
-        let mut report = Examination::valid(NAME, self.claim());
+        let holds: Vec<HeldTest> = HeldTest::all(run.events).into_iter().map(|(_, hold)| hold).collect();
+        let mut failures = Vec::new();
         let mut shortfall = all.is_empty().then(|| "The run did not reach its final commands.".to_owned());
         for Executions { last, attempts, passed, ended, .. } in &all {
             let (name, description) = (&last.name, last.description.replace(char::is_control, " "));
@@ -96,13 +107,27 @@ impl Checker for ProjectTests {
                         _ => format!("keeps failing, and passes only {passed} of {attempts}"),
                     };
                     let summary = format!("All faults were healed, but `{name}` {failure}: {description}");
-                    report =
-                        Examination::invalid(NAME, summary).with_signatures(vec![name.to_string()]).at(Some(*ended));
+                    failures.push(Failure { signature: name.to_string(), summary, time: *ended });
                 }
                 _ if shortfall.is_some() => {}
                 CommandStatus::Planned => shortfall = Some(format!("`{name}` did not run after healing.")),
                 _ => shortfall = Some(format!("`{name}` has no result after healing: {description}")),
             }
+        }
+        failures.extend(failed_hold(&holds, &records));
+        let mut report = match failures.first() {
+            Some(first) => Examination::invalid(NAME, first.summary.clone()).at(Some(first.time)),
+            None => Examination::valid(NAME, self.claim()),
+        };
+        report.explanation = failures.iter().skip(1).map(|failure| failure.summary.clone()).collect();
+        report = report.with_signatures(failures.into_iter().map(|failure| failure.signature).collect());
+        let passed = holds.iter().filter(|hold| hold.outcome == HoldOutcome::Passed).count();
+        if !holds.is_empty() {
+            report.set_metric("held", holds.len() as f64);
+            report.set_metric("held_and_passed", passed as f64);
+        }
+        if holds.iter().any(|hold| !matches!(hold.outcome, HoldOutcome::Passed | HoldOutcome::Failed)) {
+            report.add_caveat(describe_holds(&holds));
         }
         for caveat in self.caveats() {
             report.add_caveat(caveat.to_owned());
@@ -110,6 +135,41 @@ impl Checker for ProjectTests {
         report.tables.push(table(&all));
         report.with(Evidence::new(Obligation::FinalCommands, shortfall))
     }
+}
+
+/// The first held execution that has failed because of a fault.
+fn failed_hold(holds: &[HeldTest], records: &[(Time, CommandRecord)]) -> Option<Failure> {
+    let hold = holds.iter().find(|hold| hold.outcome == HoldOutcome::Failed)?;
+    let (ended, record) = records.iter().find(|(_, record)| record.started == hold.started)?;
+    let summary = format!(
+        "`{}` was held after {} until the project had recovered, and then failed, although it passes after the same \
+         hold without a fault: {}",
+        record.name,
+        text::count(hold.requests as usize, "request"),
+        record.description.replace(char::is_control, " ")
+    );
+    Some(Failure { signature: format!("held {}", record.name), summary, time: *ended })
+}
+
+fn describe_holds(holds: &[HeldTest]) -> String {
+    let mut counts = BTreeMap::new();
+    for hold in holds {
+        *counts.entry(hold.outcome).or_insert(0) += 1;
+    }
+    let describe = |(outcome, count): (HoldOutcome, usize)| match outcome {
+        HoldOutcome::Passed => format!("{count} passed"),
+        HoldOutcome::Failed => format!("{count} failed"),
+        HoldOutcome::LostConnection => format!("{count} lost a connection"),
+        HoldOutcome::FailsWithoutFault => format!("{count} failed without a fault too"),
+        HoldOutcome::BlocksOthers => format!("{count} blocked the other executions"),
+        _ => format!("{count} ended early"),
+    };
+    let parts: Vec<String> = counts.into_iter().map(describe).collect();
+    format!(
+        "Of {} held between two requests, {}.",
+        text::count(holds.len(), "execution"),
+        text::list(&parts, usize::MAX)
+    )
 }
 
 fn final_commands(records: &[(Time, CommandRecord)]) -> Vec<Executions<'_>> {

@@ -182,3 +182,45 @@ pub enum UnrepeatableTests {
 impl TypedFact for UnrepeatableTests {
     const NAME: &'static str = "unrepeatable-tests";
 }
+
+/// The end of an execution of a project's tests that was held between two of its requests, while faults came and went.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[non_exhaustive]
+pub struct HeldTest {
+    /// Identifies the execution, as [`CommandRecord::started`] does.
+    pub started: Time,
+    /// The number of requests after which it was held. Requests that overlap count as one.
+    pub requests: u32,
+    /// What became of it.
+    pub outcome: HoldOutcome,
+}
+
+impl HeldTest {
+    /// The fact with these fields.
+    pub fn new(started: Time, requests: u32, outcome: HoldOutcome) -> HeldTest {
+        HeldTest { started, requests, outcome }
+    }
+}
+
+impl TypedFact for HeldTest {
+    const NAME: &'static str = "held-test";
+}
+
+/// The result of a [`HeldTest`]. Only `Failed` is a violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum HoldOutcome {
+    /// It has passed after its release.
+    Passed,
+    /// It has failed, and another execution has passed after the same hold without a fault.
+    Failed,
+    /// It has failed, but a connection or an address that it had was no longer valid.
+    LostConnection,
+    /// It has failed, and so has the same hold without a fault.
+    FailsWithoutFault,
+    /// It was killed, because no other execution could pass beside it.
+    BlocksOthers,
+    /// It was killed, because the cluster did not recover soon or a fault came too early, or it has ended with its node.
+    Abandoned,
+}

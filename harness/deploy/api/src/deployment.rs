@@ -200,6 +200,19 @@ pub trait DirectAccess: Send + Sync {
         Ok(crate::traps::PreemptionCounts::default())
     }
 
+    /// Follows the requests of a process that the controller has started, or holds it between two.
+    ///
+    /// # Errors
+    /// If the backend cannot see requests, or the process is not watched.
+    #[doc(hidden)]
+    fn control_requests(
+        &self,
+        _process: crate::ProcessId,
+        _command: crate::requests::RequestCommand,
+    ) -> Result<crate::requests::RequestStatus, Error> {
+        Err(Error::failed("this backend cannot see the requests of a program"))
+    }
+
     /// Returns a function that waits until traps spring, and returns their IDs and hosts. Call this before the first
     /// trap is set, and only once.
     ///

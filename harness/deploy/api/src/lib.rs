@@ -35,6 +35,8 @@ pub mod image_name;
 pub mod links;
 mod process;
 #[doc(hidden)]
+pub mod requests;
+#[doc(hidden)]
 pub mod traps;
 #[doc(hidden)]
 pub mod view;

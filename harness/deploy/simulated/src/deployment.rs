@@ -13,21 +13,22 @@ use duress_deploy_api::clocks::Clocks;
 use duress_deploy_api::data::{DataOperation, DataReport};
 use duress_deploy_api::disks::Disks;
 use duress_deploy_api::links::Links;
+use duress_deploy_api::requests::{RequestCommand, RequestStatus};
 use duress_deploy_api::traps::{PreemptionCounts, PreemptionPoint, Trap};
 use duress_deploy_api::{
-    DeployOptions, Deployment, DirectAccess, Error, HostSpec, Process, ProcessSpec, UnsupportedFamily,
+    DeployOptions, Deployment, DirectAccess, Error, HostSpec, Process, ProcessId, ProcessSpec, UnsupportedFamily,
 };
 use duress_local::{EtcHosts, HostLauncher, resolver_socket};
 use duress_subsystems::disk::VirtualDisks;
 use duress_subsystems::network::VirtualLinks;
 use duress_subsystems::syscalls::{Containers, VirtualClocks, follow_writes};
-use duress_supervisor::Host;
+use duress_supervisor::{Host, Pid};
 use parking_lot::Mutex;
 
 use crate::process::SimulatedProcess;
 use crate::process_control::Request;
 use crate::sandbox::{CPU_VARIABLES, IMAGE_CACHE};
-use crate::{preemptions, traps};
+use crate::{preemptions, requests, traps};
 
 /// The host of the controller. The deployment's hosts are numbered from 1.
 const CONTROLLER: Host = 0;
@@ -200,6 +201,10 @@ impl DirectAccess for SimulatedDeployment {
 
     fn clear_preemption(&self, id: u64) -> Result<PreemptionCounts, Error> {
         preemptions::Request::Clear(id).send()
+    }
+
+    fn control_requests(&self, process: ProcessId, command: RequestCommand) -> Result<RequestStatus, Error> {
+        requests::send(process.0 as Pid, command)
     }
 
     fn sprung_traps(&self) -> Result<Box<dyn FnMut() -> Result<traps::Sprung, Error> + Send>, Error> {

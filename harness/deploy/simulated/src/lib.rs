@@ -43,6 +43,8 @@ mod progress;
 mod project;
 #[cfg(target_arch = "x86_64")]
 mod recorder;
+#[cfg(target_arch = "x86_64")]
+mod requests;
 pub mod sandbox;
 #[cfg(target_arch = "x86_64")]
 mod side_effects;

@@ -29,6 +29,7 @@ use crate::process_control::ProcessControl;
 use crate::profiler::Profiler;
 use crate::progress::Progress;
 use crate::recorder::Recorder;
+use crate::requests::Requests;
 use crate::sandbox::{RUN_DIRECTORY, Sandbox};
 use crate::side_effects::SideEffects;
 use crate::storm_watch::StormWatch;
@@ -86,8 +87,13 @@ pub fn simulate(
     let side_effects = SideEffects::default();
     let side_effect = side_effects.first.clone();
     // The first subsystem that claims a call handles it, so generic I/O comes last.
-    let mut subsystems: Vec<Box<dyn Subsystem>> =
-        vec![Box::new(debugger), Box::new(loaded.clone()), Box::new(processes), Box::new(network)];
+    let mut subsystems: Vec<Box<dyn Subsystem>> = vec![
+        Box::new(debugger),
+        Box::new(loaded.clone()),
+        Box::new(processes),
+        Box::new(Requests::default()),
+        Box::new(network),
+    ];
     if options.is_preparation {
         subsystems.insert(0, Box::new(side_effects));
     }

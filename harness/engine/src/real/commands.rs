@@ -58,7 +58,8 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Option<CommandPlan>, Failure> 
 fn project_commands(scenario: &Scenario, options: &Opts) -> Vec<TestCommand> {
     use CommandKind::{Eventually, First, Parallel, Serial};
     let tests = Vec::from_iter(project_command(scenario, options, "tests", ["service", "command"]));
-    let audit = Vec::from_iter(project_command(scenario, options, "audit", ["audit_service", "audit_command"]));
+    let audit =
+        Vec::from_iter(project_command(scenario, options, CommandPlan::AUDIT, ["audit_service", "audit_command"]));
     let health = health_checks(scenario);
     let ending = [(Eventually, &health), (Eventually, &tests), (Eventually, &audit)];
     let stages = match options.choice("when") {

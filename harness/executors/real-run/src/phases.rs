@@ -84,6 +84,9 @@ impl Driver<'_> {
             }
             self.record(next.phase);
         };
+        if let Some(commands) = &self.commands {
+            commands.abandon_hold().await;
+        }
         self.nemesis.end(&nemesis_tasks).await;
         tasks::boxed(self.nemesis.check_outside_state()).await?;
         samples.abort();
@@ -218,8 +221,17 @@ impl Driver<'_> {
         };
         let commands =
             tasks::boxed(Commands::set_up(plan, self.clients.clone(), self.progress.clone(), self.plan.config.seed));
-        self.commands = unless_stopped(&mut self.stop, commands).await.transpose()?.map(Arc::new);
-        Ok(if self.commands.is_some() { Milestone::Serving } else { Milestone::Interrupted })
+        let Some(commands) = unless_stopped(&mut self.stop, commands).await.transpose()? else {
+            return Ok(Milestone::Interrupted);
+        };
+        let commands = self.commands.insert(Arc::new(commands));
+        // After a fault in the start-up, the cluster may not be healthy.
+        if !self.cluster.was_disturbed()
+            && unless_stopped(&mut self.stop, tasks::boxed(commands.hold_tests(0))).await.is_none()
+        {
+            return Ok(Milestone::Interrupted);
+        }
+        Ok(Milestone::Serving)
     }
 
     async fn execute(&mut self, task: Task, main: &mut MainPhase) -> Result<Milestone, RunError> {

@@ -21,13 +21,17 @@ impl Driver<'_> {
             return self.give_up("the reads after it failed");
         }
         if self.has_violation().await {
-            self.record_last_round("its history seemed to have a violation");
-            return Milestone::ViolationFound;
+            return self.stop_at_violation();
         }
-        if let Some(commands) = &self.commands
-            && !commands.pass_after_round().await
-        {
-            return self.give_up("a final command failed after it");
+        if let Some(commands) = &self.commands {
+            if !commands.pass_after_round().await {
+                return self.give_up("a final command failed after it");
+            }
+            // The failure may be a known finding.
+            if commands.release_tests().await && self.has_violation().await {
+                return self.stop_at_violation();
+            }
+            commands.hold_tests(self.lifecycle.round() + 1).await;
         }
         self.clients.working.lock().resume();
         main.start_slots(&self.clients, &self.generator, self.plan.config.concurrency);
@@ -39,6 +43,11 @@ impl Driver<'_> {
             sleep(RESUMPTION_POLL_INTERVAL).await;
         }
         Milestone::Serving
+    }
+
+    fn stop_at_violation(&self) -> Milestone {
+        self.record_last_round("its history seemed to have a violation");
+        Milestone::ViolationFound
     }
 
     fn give_up(&self, failure: &str) -> Milestone {

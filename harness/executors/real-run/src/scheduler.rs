@@ -75,6 +75,12 @@ impl SchedulerHandle {
         self.lock().active_faults().iter().any(|fault| !self.recorded.lock().contains(&fault.number))
     }
 
+    /// The number of faults that have begun, or are just being injected.
+    pub(crate) fn begun_faults(&self) -> usize {
+        let is_injecting = self.is_injecting();
+        self.recorded.lock().len() + usize::from(is_injecting)
+    }
+
     /// Locks the scheduler. The holder must not wait or lock a node.
     pub(crate) fn lock(&self) -> MutexGuard<'_, FaultScheduler> {
         self.scheduler.lock()

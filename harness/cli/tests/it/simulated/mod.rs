@@ -17,6 +17,7 @@ pub(crate) mod explanations;
 mod failures;
 mod findings;
 mod gdb;
+mod held_tests;
 mod hunts;
 mod images;
 mod invariants;

@@ -258,3 +258,18 @@ fn a_later_round_does_not_repair_a_partial_outage() {
     let output = workspace.text(&format!("run . --backend sim --seed 1 --no-report --test tests {kills} {rounds}"), 1);
     assert!(output.replace("\n ", "").contains("`tests` keeps failing"), "{output}");
 }
+
+#[requires("userns", "redis-server")]
+#[test]
+fn an_audit_whose_output_stays_the_same_gets_few_attempts_and_all_of_its_time() {
+    let attempts = |audit: &str| {
+        let workspace = project(&[("seed", "r set seeded 1", after_db()), ("check", audit, in_profile())]);
+        assert_eq!(run(&workspace, "--audit check --set limits.recovery=20s", 1).1, ["audit"]);
+        let results = stored_results(&workspace.latest("compose"));
+        assert!(results["violations"][0]["time"].as_u64() > Some(20_000_000_000), "{results:#}");
+        let rows = report(&results, "commands")["tables"][0]["rows"].as_array().unwrap().clone();
+        rows.last().unwrap()[3].as_str().unwrap().parse::<u32>().unwrap()
+    };
+    assert!(attempts("r get seeded | grep 1 || { echo missing; exit 1; }") <= 8);
+    assert!(attempts("r get seeded | grep 1 || { r incr missing; exit 1; }") >= 20);
+}

@@ -74,7 +74,8 @@ impl Kernel {
         let (process, reads) = (self.process_of(id), self.threads[id].reads);
         let max_repeats = if process.calibration_budget > 0 { FREE_REPEATS } else { u64::MAX };
         let [realtime, monotonic, boottime] = self.hosts[process.host as usize].offsets;
-        let time = |start: u64, offset: i64| self.now.saturating_add(start).saturating_add_signed(offset);
+        let now = self.now - process.clock_lag;
+        let time = |start: u64, offset: i64| now.saturating_add(start).saturating_add_signed(offset);
         let times = [time(EPOCH_NS, realtime), time(UPTIME, monotonic), time(UPTIME, boottime), time(UPTIME, 0)];
         let page = &mut self.clock_page;
         (page.total, page.reads, page.times, page.steps) = (0, [0; 4], times, [READ_COST; 4]);
@@ -141,6 +142,7 @@ impl Kernel {
         clock: i32,
         reading: u64,
     ) -> Result<Nanos, Errno> {
+        let reading = reading.saturating_add(self.process_of(call.thread).clock_lag);
         let deadline = self.instant(machine, call.host, clock, reading)?;
         self.threads[call.thread].wall_deadline = (clock == CLOCK_REALTIME).then_some(reading).into();
         Ok(deadline)

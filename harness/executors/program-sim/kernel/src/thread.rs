@@ -126,6 +126,10 @@ shared! {
         pub browses_kernel_files: bool,
         /// The number of further calls up to the one whose thread is stalled, or 0.
         pub calls_until_stall: u32,
+        /// Whether its reads and writes on sockets are left to the supervisor.
+        pub inspects_sockets: bool,
+        /// The time for which it was frozen, and by which its clocks are behind those of its host.
+        pub clock_lag: Nanos,
         /// Whether the supervisor follows its threads instruction by instruction. They stay out of the shim.
         pub is_stepped: bool,
         /// The stack pointer with which the program began.
@@ -180,6 +184,8 @@ impl Kernel {
             calibration_budget,
             browses_kernel_files: parent.is_some_and(|parent| self.processes[parent].browses_kernel_files),
             calls_until_stall: 0,
+            inspects_sockets: parent.is_some_and(|parent| self.processes[parent].inspects_sockets),
+            clock_lag: parent.map_or(0, |parent| self.processes[parent].clock_lag),
             is_stepped: false,
             first_sp: parent.map_or(0, |parent| self.processes[parent].first_sp),
             table,

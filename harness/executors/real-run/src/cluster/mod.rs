@@ -91,7 +91,7 @@ pub(crate) struct Cluster {
     pub(crate) is_closing: AtomicBool,
     pub(crate) directory: PathBuf,
     /// The addresses of the nodes, followed by those of the client hosts.
-    addresses: Mutex<Vec<Ipv4Addr>>,
+    pub(crate) addresses: Mutex<Vec<Ipv4Addr>>,
     nodes: Vec<Mutex<Node>>,
     clients: Vec<client_hosts::ClientHost>,
     /// Takes the replies of all client hosts.

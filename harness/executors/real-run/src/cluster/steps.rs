@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use duress_core::history::Host;
 use duress_core::plugin::admin::{Step, StepRequest, StepResult, StepStatus};
-use duress_deploy_api::Process;
+use duress_deploy_api::{Process, ProcessId};
 use duress_logs::assertions::Writer;
 
 use super::{Cluster, control, spawn};
@@ -47,10 +47,12 @@ impl Cluster {
         node: usize,
         host: &Host,
         log: &str,
+        on_start: &(dyn Fn(ProcessId) + Sync),
     ) -> Option<StepResult> {
         let incarnation = (*host == self.node_names[node]).then(|| self.nodes[node].lock().incarnation);
         let has_ended = || incarnation.is_some_and(|own| !self.nodes[node].lock().is_running(own));
         let adopt = |process: &Arc<dyn Process>| {
+            on_start(process.id());
             let (Some(incarnation), mut state) = (incarnation, self.nodes[node].lock()) else { return };
             state.commands.retain(|command| command.strong_count() > 0);
             state.commands.push(Arc::downgrade(process));

@@ -1,6 +1,7 @@
 //! Runs the workload's test commands, and records each execution as an operation and as a fact for its checker.
 
 mod drivers;
+mod holds;
 mod project;
 mod schedule;
 mod single;
@@ -14,10 +15,12 @@ use duress_core::history::commands::{CommandKind, CommandRecord, CommandStatus};
 use duress_core::history::{EventKind, Function, Op, Outcome, Value};
 use duress_core::plugin::admin::{Step, StepStatus};
 use duress_core::seed::Seed;
+use duress_deploy_api::ProcessId;
 use duress_lifecycle::Done;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use self::holds::Holds;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::error::LogTail;
@@ -36,6 +39,7 @@ pub(crate) struct Commands {
     progress: Progress,
     seed: Seed,
     results: Mutex<Results>,
+    holds: Mutex<Holds>,
 }
 
 #[derive(Default)]
@@ -43,6 +47,8 @@ struct Results {
     executions: usize,
     /// The commands that have succeeded at least once, each with the duration of its latest success.
     succeeded: BTreeMap<usize, Duration>,
+    /// The number of times that a project's tests have passed without being held.
+    passes_of_tests: usize,
     /// Whether an execution did not run to its end, which rules out the `finally` commands.
     has_incomplete: bool,
     /// The state in which a single test hangs, and its duration until then. It may exit once it has printed its stacks.
@@ -73,7 +79,16 @@ impl Commands {
                 templates::choose(found, name.as_deref(), required, seed).map_err(RunError::Commands)?
             }
         };
-        let commands = Commands { plan, all, cluster, clients, progress, seed, results: Mutex::default() };
+        let commands = Commands {
+            plan,
+            all,
+            cluster,
+            clients,
+            progress,
+            seed,
+            results: Mutex::default(),
+            holds: Mutex::default(),
+        };
         if let CommandSource::Project { is_trial, .. } = commands.plan.source {
             tasks::boxed(commands.begin_project(is_trial)).await?;
             return Ok(commands);
@@ -116,7 +131,7 @@ impl Commands {
     }
 
     /// Runs the final commands on the healed cluster.
-    pub(crate) async fn finish(&self) {
+    pub(crate) async fn finish(self: &Arc<Self>) {
         if self.plan.is_for_project() {
             return tasks::boxed(self.finish_project()).await;
         }
@@ -173,6 +188,35 @@ impl Commands {
 
     /// Executes a command once. If `interruption` comes first, the command is killed and gets that status.
     async fn execute(&self, command: usize, interruption: impl Future<Output = CommandStatus>) -> CommandRecord {
+        let TestCommand { kind, .. } = self.all[command];
+        let on_start = |process| {
+            if kind == CommandKind::First && self.is_project_test(command) {
+                self.count_requests(process);
+            }
+        };
+        let began = Instant::now();
+        let record = self.record_execution(command, interruption, &on_start).await;
+        let outcome = outcome_of(record.status);
+        self.progress.operation(outcome, began.elapsed());
+        if kind.meets_faults() {
+            self.cluster.scheduler.operation();
+        }
+        let mut results = self.results.lock();
+        if outcome == Outcome::Ok {
+            results.succeeded.insert(command, began.elapsed());
+            results.passes_of_tests += usize::from(self.is_project_test(command));
+        }
+        results.has_incomplete |= outcome == Outcome::Info;
+        record
+    }
+
+    /// Like [`execute`](Self::execute), without an effect on later executions. `on_start` gets the command's process.
+    async fn record_execution(
+        &self,
+        command: usize,
+        interruption: impl Future<Output = CommandStatus>,
+        on_start: &(dyn Fn(ProcessId) + Sync),
+    ) -> CommandRecord {
         let (TestCommand { name, kind, step, nodes }, cluster) = (&self.all[command], &self.cluster);
         let number = {
             let executions = &mut self.results.lock().executions;
@@ -197,7 +241,7 @@ impl Commands {
         let log = log_name(host, number);
         let (status, ending) = tokio::select! {
             biased;
-            result = tasks::boxed(cluster.run_test(step.clone(), node, &record.host, &log)) => match result {
+            result = tasks::boxed(cluster.run_test(step.clone(), node, &record.host, &log, on_start)) => match result {
                 None => (CommandStatus::Killed, "its node stopped".into()),
                 Some(result) if result.is_success() => (CommandStatus::Succeeded, result.description),
                 Some(result) if result.status == StepStatus::Failed => (CommandStatus::Failed, result.description),
@@ -210,11 +254,7 @@ impl Commands {
             None => (status, ending),
         };
         record.status = status;
-        let outcome = match status {
-            CommandStatus::Succeeded => Outcome::Ok,
-            CommandStatus::Failed => Outcome::Fail,
-            _ => Outcome::Info,
-        };
+        let outcome = outcome_of(status);
         let error = (outcome != Outcome::Ok).then(|| status.name().into());
         if error.is_some() {
             self.wait_for_injection().await;
@@ -228,14 +268,15 @@ impl Commands {
         let done = Done { outcome, result: Value::Nil, error, node: Some(node), term: None };
         cluster.recorder.record(EventKind::Complete(session.complete(op, done, false, &cluster.node_names)));
         self.record(&record);
-        self.progress.operation(outcome, began.elapsed());
-        if kind.meets_faults() {
-            cluster.scheduler.operation();
-        }
-        let mut results = self.results.lock();
-        results.succeeded.extend((outcome == Outcome::Ok).then(|| (command, began.elapsed())));
-        results.has_incomplete |= outcome == Outcome::Info;
         record
+    }
+}
+
+fn outcome_of(status: CommandStatus) -> Outcome {
+    match status {
+        CommandStatus::Succeeded => Outcome::Ok,
+        CommandStatus::Failed => Outcome::Fail,
+        _ => Outcome::Info,
     }
 }
 

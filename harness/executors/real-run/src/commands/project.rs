@@ -1,17 +1,18 @@
 //! Runs a project's ordinary tests before the faults and after them. They do not expect an outage, so they get several
 //! attempts: a service may still be starting, or may first have to notice each of its broken connections.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use duress_core::history::TypedFact;
 use duress_core::history::commands::{CommandKind, CommandRecord, CommandStatus, UnrepeatableTests};
+use duress_core::history::{Host, TypedFact};
 use duress_core::plugin::admin::Step;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::drivers::MIN_RETRY_DELAY;
 use super::{Commands, log_name};
 use crate::error::LogTail;
-use crate::{RunError, TestCommand, tasks};
+use crate::{CommandPlan, RunError, TestCommand, tasks};
 
 /// Even tests that take longer than `limits.recovery` get this many attempts.
 const MIN_ATTEMPTS: u32 = 3;
@@ -24,6 +25,7 @@ const INTERRUPTIONS: [f64; 4] = [0.25, 0.5, 0.75, 0.9];
 /// After faults, repeatable tests must pass this many times in a row, because each execution may meet only one replica or one
 /// slot of a pool. The larger number applies once they have failed again after passing.
 const STREAKS: [u32; 2] = [4, 8];
+const AFTER_ROUND_LOG: &str = "after-round.log";
 const SHOWN_LINES: usize = 40;
 
 /// The passes in a row of a command that is repeated until it works.
@@ -43,6 +45,23 @@ impl Streak {
         if std::mem::take(&mut self.passes) > 0 {
             self.required = STREAKS[1];
         }
+    }
+}
+
+/// The pauses between the failed attempts of a final command.
+#[derive(Default)]
+struct Backoff {
+    /// The last line of the previous attempt of an audit.
+    last_line: Option<String>,
+}
+
+impl Backoff {
+    /// An audit that keeps printing the same `last_line` waits for nothing, so it gets few attempts until the `limit`.
+    fn next(&mut self, elapsed: Duration, limit: Duration, last_line: Option<String>) -> Duration {
+        let is_unchanged = last_line.is_some() && last_line == self.last_line;
+        self.last_line = last_line;
+        let pause = if is_unchanged { (elapsed * 3).min(limit.saturating_sub(elapsed)) } else { elapsed / 4 };
+        pause.max(MIN_RETRY_DELAY)
     }
 }
 
@@ -103,41 +122,73 @@ impl Commands {
     }
 
     /// Runs the final commands in order. After one has failed, the others would only show the same outage.
-    pub(super) async fn finish_project(&self) {
+    pub(super) async fn finish_project(self: &Arc<Self>) {
         let finals = self.of_kind(CommandKind::is_final);
         for command in &finals {
             self.record(&self.planned(*command));
         }
-        self.passes_again(&finals).await;
+        if self.passes_again(&finals).await {
+            self.release_tests().await;
+        }
     }
 
     /// Whether the final commands pass between two rounds. Only their last executions decide the verdict, so these are
     /// not recorded. They need the same streak as at the end, because a fault of a later round may repair a partial outage.
     pub(crate) async fn pass_after_round(&self) -> bool {
-        let (cluster, began) = (&self.cluster, Instant::now());
-        let limit = self.time_limit_of_tests().unwrap_or(cluster.scaled(self.plan.timeout));
+        let cluster = &self.cluster;
+        let began = Instant::now();
+        let limit = cluster.scaled(cluster.recovery);
         for command in self.of_kind(CommandKind::is_final) {
-            let TestCommand { step, nodes, .. } = &self.all[command];
-            let host = if step.runs_on_client() { &cluster.client_names[0] } else { &cluster.node_names[nodes[0]] };
-            let log = format!("actions/{host}/after-round.log");
             let mut streak = self.streak(command);
+            let mut backoff = Backoff::default();
             loop {
                 cluster.wait_for_delayed_starts().await;
-                let result = timeout(limit, tasks::boxed(cluster.run_test(step.clone(), nodes[0], host, &log))).await;
-                if matches!(result, Ok(Some(result)) if result.is_success()) {
+                if self.passes_unrecorded(command, AFTER_ROUND_LOG).await {
                     if streak.pass() {
                         break;
                     }
                     continue;
                 }
                 streak.fail();
-                if began.elapsed() > cluster.scaled(cluster.recovery) {
+                if began.elapsed() > limit {
                     return false;
                 }
-                sleep((began.elapsed() / 4).max(MIN_RETRY_DELAY)).await;
+                let log = format!("actions/{}/{AFTER_ROUND_LOG}", self.unrecorded_host(command));
+                sleep(backoff.next(began.elapsed(), limit, self.last_line_of_audit(command, &log))).await;
             }
         }
         true
+    }
+
+    /// Executes a command once, without a trace in the history. Its output goes to the `log` of its host.
+    pub(super) async fn passes_unrecorded(&self, command: usize, log: &str) -> bool {
+        let cluster = &self.cluster;
+        let limit = self.time_limit_of_tests().unwrap_or(cluster.scaled(self.plan.timeout));
+        let TestCommand { step, nodes, .. } = &self.all[command];
+        let host = self.unrecorded_host(command);
+        let log = format!("actions/{host}/{log}");
+        let result = timeout(limit, tasks::boxed(cluster.run_test(step.clone(), nodes[0], host, &log, &|_| {}))).await;
+        let has_passed = matches!(result, Ok(Some(result)) if result.is_success());
+        self.results.lock().passes_of_tests += usize::from(has_passed && self.is_project_test(command));
+        has_passed
+    }
+
+    fn unrecorded_host(&self, command: usize) -> &Host {
+        let TestCommand { step, nodes, .. } = &self.all[command];
+        if step.runs_on_client() { &self.cluster.client_names[0] } else { &self.cluster.node_names[nodes[0]] }
+    }
+
+    /// `None` unless the command is the audit, which runs only once the health checks and the tests pass.
+    fn last_line_of_audit(&self, command: usize, log: &str) -> Option<String> {
+        let is_audit = self.all[command].name == CommandPlan::AUDIT;
+        is_audit.then(|| LogTail::read(&self.cluster.directory.join(log)).last_line()).flatten()
+    }
+
+    /// Whether a command executes the tests of a project, which are the first command if they run before the faults.
+    pub(super) fn is_project_test(&self, command: usize) -> bool {
+        self.plan.is_for_project()
+            && self.all[0].kind == CommandKind::First
+            && self.all[command].step == self.all[0].step
     }
 
     /// The time after which the tests hang, if they have passed before the faults.
@@ -160,13 +211,16 @@ impl Commands {
     /// Returns the last attempt. Unless that has passed or has no result, it began after `limits.recovery`.
     async fn attempt_until_passed(&self, command: usize) -> CommandRecord {
         let own = &self.all[command];
-        let hangs_after = self.time_limit_of_tests().filter(|_| own.step == self.all[0].step);
+        let hangs_after = self.time_limit_of_tests().filter(|_| self.is_project_test(command));
         let began = Instant::now();
+        let recovery = self.cluster.scaled(self.cluster.recovery);
+        let mut limit = recovery;
         let mut streak = self.streak(command);
+        let mut backoff = Backoff::default();
         let mut failures = 0;
         loop {
             self.cluster.wait_for_delayed_starts().await;
-            let is_last = began.elapsed() > self.cluster.scaled(self.cluster.recovery) && failures + 1 >= MIN_ATTEMPTS;
+            let is_last = began.elapsed() > limit && failures + 1 >= MIN_ATTEMPTS;
             let record = match hangs_after {
                 Some(limit) => self.execute(command, status_after(limit, CommandStatus::Failed)).await,
                 None => self.execute_alone(command).await,
@@ -179,6 +233,11 @@ impl Commands {
             }
             streak.fail();
             failures += 1;
+            // The held execution may be in the way, so the target gets its whole time without it.
+            if began.elapsed() > recovery / 2 && self.abandon_hold().await {
+                limit = began.elapsed() + recovery;
+                continue;
+            }
             let is_retried = match record.status {
                 // The service may be exiting, to be restarted.
                 CommandStatus::Unfinished => own.step == Step::Health,
@@ -190,7 +249,8 @@ impl Commands {
             if own.kind == CommandKind::First {
                 sleep(began.elapsed().clamp(FIRST_RETRY_DELAY, FIRST_RETRY_DELAY + self.cluster.recovery / 3)).await;
             } else {
-                sleep((began.elapsed() / 4).max(MIN_RETRY_DELAY)).await;
+                let log = log_name(&record.host, self.results.lock().executions);
+                sleep(backoff.next(began.elapsed(), limit, self.last_line_of_audit(command, &log))).await;
             }
         }
     }

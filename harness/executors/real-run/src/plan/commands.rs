@@ -22,6 +22,9 @@ pub struct CommandPlan {
 }
 
 impl CommandPlan {
+    /// The name of a project's audit among its commands.
+    pub const AUDIT: &str = "audit";
+
     pub(crate) fn is_for_project(&self) -> bool {
         matches!(self.source, CommandSource::Project { .. })
     }

@@ -49,6 +49,9 @@ impl Kernel {
         let mut timer = Timer { host: Nothing, value, interval, ..old };
         if flags as u32 & ABSOLUTE != 0 {
             timer.host = Just(call.host);
+            if value != 0 {
+                timer.value = value.saturating_add(self.process_of(call.thread).clock_lag);
+            }
         } else if value != 0 {
             timer.value = value.saturating_add(self.now);
         }

@@ -107,6 +107,7 @@ impl Kernel {
         let Some(id) = self.file_of(call).filter(|_| call.progress == 0) else { return Ok(None) };
         let is_socket = match self.files[id].kind {
             Kind::Channel(end) => end.is_socket(),
+            Kind::Socket(_) if self.process_of(call.thread).inspects_sockets => return Ok(None),
             Kind::Socket(socket) if socket.is_open || socket.has_ended => true,
             Kind::Counter { .. } | Kind::Timer(_) => false,
             _ => return Ok(None),

@@ -1,9 +1,10 @@
-//! Holds single threads, for stalls and for traps.
+//! Holds single threads, for stalls and for traps, and freezes processes together with their clocks.
 
-use duress_kernel::Cause;
+use duress_kernel::Maybe::{Just, Nothing};
+use duress_kernel::{Cause, State};
 
 use super::breakpoint::Owner;
-use crate::{Context, Errno, Nanos, Pid, Tid};
+use crate::{Context, Errno, Nanos, Pid, Tid, Wait, Wake};
 
 impl Context {
     fn change_thread(&mut self, tid: Tid, change: impl FnOnce(&mut duress_kernel::Thread)) {
@@ -48,6 +49,49 @@ impl Context {
     pub fn stall_at_call(&mut self, pid: Pid, calls: u32) {
         if let Ok(id) = self.process(pid).map(|process| process.id) {
             self.kernel.process_mut(id).calls_until_stall = calls;
+        }
+    }
+
+    /// Stalls all threads of a process, and keeps their timeouts from expiring.
+    pub fn freeze(&mut self, pid: Pid) {
+        for tid in self.threads(pid) {
+            self.set_stalled(tid, true);
+        }
+        // These calls wait for their turns instead, and compute their deadlines again after the thaw.
+        self.recheck(|thread, call| {
+            call.pid == pid && matches!(thread.state(), State::Parked(Wait { deadline: Just(_), .. }))
+        });
+    }
+
+    /// Releases a process that was frozen for `duration`, which its clocks and its timeouts then leave out.
+    pub fn thaw(&mut self, pid: Pid, duration: Nanos) {
+        let Ok(id) = self.process(pid).map(|process| process.id) else { return };
+        self.kernel.process_mut(id).clock_lag += duration;
+        let now = self.now();
+        for tid in self.threads(pid) {
+            self.change_thread(tid, |thread| {
+                thread.is_stalled = false;
+                if let Just(call) = &mut thread.call {
+                    call.started = (call.started + duration).min(now);
+                }
+            });
+        }
+    }
+
+    /// Dispatches a parked call as if for the first time. No handler may have begun it.
+    pub fn restart_parked_call(&mut self, tid: Tid) {
+        self.unpark(tid, Wake::Explicit);
+        self.change_thread(tid, |thread| {
+            if let Just(call) = &mut thread.call {
+                call.woken = Nothing;
+            }
+        });
+    }
+
+    /// Passes the reads and writes on sockets to the subsystems, for a process and its future children.
+    pub fn inspect_sockets(&mut self, pid: Pid) {
+        if let Ok(id) = self.process(pid).map(|process| process.id) {
+            self.kernel.process_mut(id).inspects_sockets = true;
         }
     }
 

@@ -109,12 +109,13 @@ impl ClockTable {
         }
     }
 
-    /// Like [`Self::time`], and counts as a read by a program.
-    pub(super) fn read(&self, cx: &Context, source: Source) -> u64 {
+    /// The value that the program of a call sees, which counts as a read.
+    pub(super) fn read(&self, cx: &Context, call: &Call, source: Source) -> u64 {
         if let Source::Host(host, clock) = source {
             self.host(host).reads[clock as usize] += 1;
         }
-        self.time(cx, source)
+        let lag = if source.is_cpu() { 0 } else { cx.kernel().process_of(call.thread).clock_lag };
+        self.time(cx, source).saturating_sub(lag)
     }
 
     /// The instant at which a clock reaches `value`. For a CPU clock, a future instant is only an estimate.

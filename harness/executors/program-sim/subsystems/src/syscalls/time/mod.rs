@@ -104,7 +104,7 @@ impl Subsystem for Time {
                 _ => return Err(Errno(libc::EOPNOTSUPP)),
             },
             libc::SYS_clock_gettime => {
-                let time = self.clocks.read(cx, Source::of(cx, call, first as i32)?);
+                let time = self.clocks.read(cx, call, Source::of(cx, call, first as i32)?);
                 cx.put(call.tid, second, &Format::Timespec.encode(time))?;
             }
             libc::SYS_clock_getres => {
@@ -112,11 +112,11 @@ impl Subsystem for Time {
                 put_optional(cx, call, second, &Format::Timespec.encode(1))?;
             }
             libc::SYS_gettimeofday => {
-                put_optional(cx, call, first, &Format::Timeval.encode(self.clocks.read(cx, wall)))?;
+                put_optional(cx, call, first, &Format::Timeval.encode(self.clocks.read(cx, call, wall)))?;
                 put_optional(cx, call, second, &0_u64)?;
             }
             libc::SYS_time => {
-                let seconds = self.clocks.read(cx, wall) / SECOND;
+                let seconds = self.clocks.read(cx, call, wall) / SECOND;
                 put_optional(cx, call, first, &seconds)?;
                 return Ok(Outcome::Return(seconds as i64));
             }

@@ -11,7 +11,7 @@ use nix::sys::epoll::{EpollEvent, EpollFlags};
 
 pub(super) use self::real::{RealFiles, pipe_capacity};
 use crate::sys::{self, Identity};
-use crate::{Call, Context, Errno, FileId, Tid};
+use crate::{Call, Context, Errno, FileId, Pid, Tid};
 
 impl Context {
     fn check_files(&mut self, result: Result<(), Errno>) {
@@ -47,6 +47,12 @@ impl Context {
     /// The file behind a thread's descriptor, if its table has it.
     pub fn lookup(&self, tid: Tid, fd: i32) -> Option<FileId> {
         self.kernel.lookup(self.scheduled(tid)?.process, fd)
+    }
+
+    /// The files in the table of a process, which has all of its simulated ones.
+    pub fn simulated_files(&self, pid: Pid) -> Vec<FileId> {
+        let Ok(id) = self.process(pid).map(|process| process.id) else { return Vec::new() };
+        self.kernel.descriptors(id).filter_map(|fd| self.kernel.lookup(id, fd)).collect()
     }
 
     /// Marks a thread's descriptor of a regular file as a log, to which writes are [free](Call::is_free).

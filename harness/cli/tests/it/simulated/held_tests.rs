@@ -1,0 +1,110 @@
+//! A project's ordinary tests, held between two requests while Redis is killed and restarted.
+
+use duress_testkit::requires;
+use serde_json::{Value, json};
+
+use crate::support::{Workspace, report, stored_results};
+
+const RUN: &str = "run . --backend sim --seed 1 --no-report --duration 2s --set limits.recovery=3s \
+                   --set 'faults=[{at: 1s, duration: 500ms, kill: db}]'";
+const VOLATILE: &str = "--appendonly no";
+const DURABLE: &str = "--appendonly yes --appendfsync always";
+
+/// The start of each test in Python. `redis` makes one request, on a new connection unless it gets one.
+const PRELUDE: &str = r#"
+import os, socket, time
+key = os.urandom(8).hex()
+def connect():
+    return socket.create_connection(("localhost", 16392), timeout=1)
+def redis(command, connection=None):
+    connection = connection or connect()
+    connection.sendall(f"{command}\r\n".encode())
+    return connection.recv(64).decode().split()[-1]
+"#;
+
+fn project(persistence: &str) -> Workspace {
+    let here = Workspace::new();
+    here.install_in_root("sh grep redis-server redis-cli");
+    here.save_image(json!({}));
+    here.shell("rm -r root");
+    let image = "docker-archive:image.tar";
+    let serve = format!("redis-server --protected-mode no --save '' --dir /tmp {persistence}");
+    let test =
+        "read k </proc/sys/kernel/random/uuid; redis-cli -e -h db set $$k paid; redis-cli -h db get $$k | grep paid";
+    let services = json!({
+        "db": {"image": image, "command": serve, "ports": ["16392:6379"], "volumes": ["data:/tmp"]},
+        "tests": {"image": image, "command": ["sh", "-ec", test], "depends_on": ["db"], "profiles": ["test"]},
+    });
+    let compose = json!({"services": services, "volumes": {"data": {}}});
+    here.write("compose.yaml", &serde_yaml::to_string(&compose).unwrap());
+    here
+}
+
+/// Runs a test in Python on this machine, and returns the results.
+#[track_caller]
+fn results(persistence: &str, test: &str, verdict: &str) -> Value {
+    let here = project(persistence);
+    here.write("test.py", &format!("{PRELUDE}{test}\n"));
+    here.text(&format!("{RUN} -- python3 -S test.py"), i32::from(verdict == "invalid"));
+    here.assert_verdict("compose", "commands", verdict);
+    stored_results(&here.latest("compose"))
+}
+
+fn passed_holds(results: &Value) -> Option<f64> {
+    report(results, "commands")["figures"]["held_and_passed"].as_f64()
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server")]
+#[test]
+fn a_test_service_shows_that_a_kill_loses_its_write() {
+    let volatile = project(VOLATILE);
+    volatile.text(&format!("{RUN} --test tests"), 1);
+    assert_eq!(stored_results(&volatile.latest("compose"))["violations"][0]["signature"], "held tests");
+    let durable = project(DURABLE);
+    durable.text(&format!("{RUN} --test tests"), 0);
+    assert_eq!(passed_holds(&stored_results(&durable.latest("compose"))), Some(1.0));
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server", "python3")]
+#[test]
+fn the_clocks_and_timeouts_of_a_held_test_stop() {
+    let test = r#"
+import threading
+watchdog = threading.Timer(1, os._exit, [3])
+watchdog.daemon = True
+watchdog.start()
+began = time.time(), time.monotonic()
+redis(f"SET {key} paid")
+assert redis(f"GET {key}") == "paid", "the order has vanished"
+assert time.time() - began[0] < 1 and time.monotonic() - began[1] < 1
+time.sleep(0.1)"#;
+    assert_eq!(passed_holds(&results(DURABLE, test, "valid")), Some(1.0));
+    let violation = &results(VOLATILE, test, "invalid")["violations"][0];
+    assert!(violation["summary"].as_str().unwrap().ends_with("AssertionError: the order has vanished"), "{violation}");
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server", "python3")]
+#[test]
+fn a_failure_that_the_hold_itself_explains_is_no_finding() {
+    for (test, outcome) in [
+        (r#"redis(f"SET {key} paid PX 500"); assert redis(f"GET {key}") == "paid""#, "1 failed without a fault too."),
+        (r#"n = redis("INCR n"); assert int(redis("INCR n")[1:]) == int(n[1:]) + 1"#, "1 failed without a fault too."),
+        (r#"c = connect(); redis("PING", c); assert redis("PING", c) == "+PONG""#, "1 lost a connection."),
+        (r#"own = socket.create_server(("", 9000)); redis("PING"); redis("PING")"#, "1 blocked the other executions."),
+    ] {
+        let notes = results(DURABLE, test, "valid")["caveats"].to_string();
+        assert!(notes.contains(outcome), "{test}: {notes}");
+    }
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server")]
+#[test]
+fn a_hunt_shrinks_and_replays_the_loss_that_a_held_test_shows() {
+    let here = project(VOLATILE);
+    let hunt = "hunt . --backend sim --test tests --seed 1 --runs 1 --jobs 1 --faults pause,kill --duration 3s \
+                --shrink 2s --no-report --set limits.recovery=3s";
+    let finding = &here.json(hunt, 1)["findings"][0];
+    assert_eq!(finding["signature"], "held tests", "{finding}");
+    let replay = here.json(&format!("replay {} --allow-programs", finding["repro"].as_str().unwrap()), 1);
+    assert_eq!(replay["still_occurs"], true, "{replay}");
+}
