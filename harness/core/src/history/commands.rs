@@ -191,7 +191,7 @@ pub struct HeldTest {
     pub started: Time,
     /// The number of requests after which it was held. Requests that overlap count as one.
     pub requests: u32,
-    /// What became of it.
+    /// The result of the execution.
     pub outcome: HoldOutcome,
 }
 
