@@ -129,7 +129,7 @@ fn without_fuse_only_disk_faults_are_refused_as_root() {
     let _machine = share_machine();
     let operator = Workspace::new();
     // A `nodev` mount in a private namespace makes opening the device fail with EACCES.
-    let script = r#"mount -o bind,nodev /dev/fuse /dev/fuse && exec "$0" up -d --nodes 1"#;
+    let script = r#"mount -o bind,nodev /dev/fuse /dev/fuse && exec "$0" up -d --target paxos --nodes 1"#;
     let mut up = Command::new("unshare");
     up.args(["--mount", "sh", "-c", script, binary_path()]);
     up.current_dir(operator.path("")).env("XDG_RUNTIME_DIR", operator.path(""));
