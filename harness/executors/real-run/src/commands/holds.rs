@@ -188,7 +188,11 @@ impl Commands {
     async fn passes_control(self: &Arc<Self>, gap: u32, duration: Duration, passes: usize) -> bool {
         let Some(hold) = self.start_hold(gap).await else { return false };
         for _ in 0..passes {
-            self.tests_pass().await;
+            // Tests that also fail now and then on a healthy cluster prove nothing by one failure.
+            if !self.tests_pass().await {
+                hold.execution.kill(CommandStatus::Killed).await;
+                return false;
+            }
         }
         sleep_until(hold.since + duration).await;
         self.release(hold).await.is_some_and(|record| record.status == CommandStatus::Succeeded)
