@@ -160,6 +160,7 @@ fn describe_holds(holds: &[HeldTest]) -> String {
         HoldOutcome::Passed => format!("{count} passed"),
         HoldOutcome::Failed => format!("{count} failed"),
         HoldOutcome::LostConnection => format!("{count} lost a connection"),
+        HoldOutcome::SawFault => format!("{count} got no usual reply during a fault"),
         HoldOutcome::FailsWithoutFault => format!("{count} failed without a fault too"),
         HoldOutcome::BlocksOthers => format!("{count} blocked the other executions"),
         _ => format!("{count} ended early"),

@@ -38,7 +38,7 @@ pub use measurement::{FaultFindings, affected_calls};
 pub use quorum::QuorumSplit;
 pub use run_config::RunConfig;
 pub use scheduler::{
-    ActiveFault, FaultActivity, FaultScheduler, FenceDecision, OutageCause, TRIGGERS_FAULT, is_precise,
+    ActiveFault, FaultActivity, FaultScheduler, FenceDecision, NextStart, OutageCause, TRIGGERS_FAULT, is_precise,
 };
 pub use values::ObservedValues;
 

@@ -81,8 +81,8 @@ enum ScheduleState {
     InRound(usize),
     /// The trigger has not fired, or the main phase has not begun.
     Waiting,
-    /// The trigger's window opens after its delay.
-    Opening,
+    /// The trigger's window opens at this time.
+    Opening(u64),
     /// The trigger's window is open.
     Open,
     /// Due at `at`, and abandoned if there is still no target at `until`.
@@ -167,6 +167,15 @@ impl ActiveFault {
         let details = FaultDetails::of_power_loss(self.number, effect.disk_model()?.name());
         Some(FaultCommand::Details(details.to_fact(self.resolved.hosts.first()?.clone())))
     }
+}
+
+/// The start of a fault that has not begun.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NextStart {
+    /// The time, which may have passed.
+    pub at: u64,
+    /// Whether the fault only starts to wait for its trigger then.
+    pub awaits_event: bool,
 }
 
 /// A summary of the active faults.
@@ -450,6 +459,18 @@ impl FaultScheduler {
         due.min_by_key(|(at, _)| *at)
     }
 
+    /// The earliest moment at which a fault of this round can start, unless none is left.
+    pub fn next_start(&self) -> Option<NextStart> {
+        let start = |planned: &ScheduledFault| match planned.state {
+            ScheduleState::Due { at, .. } => Some(NextStart { at, awaits_event: false }),
+            ScheduleState::Opening(at) => Some(NextStart { at, awaits_event: true }),
+            ScheduleState::Waiting if planned.timed.when.as_ref()?.awaited().is_some() => None,
+            ScheduleState::Waiting | ScheduleState::Open => Some(NextStart { at: 0, awaits_event: true }),
+            ScheduleState::InRound(_) | ScheduleState::Applied | ScheduleState::Abandoned => None,
+        };
+        self.planned.iter().filter_map(start).min_by_key(|start| start.at)
+    }
+
     /// The fault with this number, if it is at this step.
     fn at(&mut self, number: u64, step: Step) -> Option<&mut ActiveFault> {
         self.active_faults.iter_mut().find(|active| active.number == number && active.step == step)
@@ -555,7 +576,7 @@ impl FaultScheduler {
         for index in 0..self.planned.len() {
             let ScheduledFault { timed, state, last_error, .. } = &self.planned[index];
             let why = match (state, &timed.when, last_error) {
-                (ScheduleState::Waiting | ScheduleState::Opening | ScheduleState::Open, Some(trigger), _) => {
+                (ScheduleState::Waiting | ScheduleState::Opening(_) | ScheduleState::Open, Some(trigger), _) => {
                     commands.extend(self.clear_trap(index));
                     format!("the trigger never fired ({trigger:#})")
                 }
@@ -572,7 +593,7 @@ impl FaultScheduler {
                     commands.extend(self.never_due(index));
                     continue;
                 }
-                (ScheduleState::Waiting | ScheduleState::Opening | ScheduleState::Open, None, _) => {
+                (ScheduleState::Waiting | ScheduleState::Opening(_) | ScheduleState::Open, None, _) => {
                     unreachable!("the main phase schedules all untriggered faults")
                 }
                 (ScheduleState::InRound(_) | ScheduleState::Applied | ScheduleState::Abandoned, ..) => continue,

@@ -217,6 +217,8 @@ pub enum HoldOutcome {
     Failed,
     /// It has failed, but a connection or an address that it had was no longer valid.
     LostConnection,
+    /// It has failed, but its request had met a fault, and had got another reply than usual.
+    SawFault,
     /// It has failed, and so has the same hold without a fault.
     FailsWithoutFault,
     /// It was killed, because no other execution could pass beside it.

@@ -256,12 +256,15 @@ pub struct ServiceNodes {
     pub is_server: bool,
     /// Whether its first start waits for other services.
     pub starts_after_others: bool,
+    /// Whether it keeps running, and seems to fetch its work from others: it has no ports, and no service depends on it.
+    pub is_worker: bool,
 }
 
 impl ServiceNodes {
     /// A service that runs from the start to the end.
     pub fn new(name: &str, nodes: Vec<SmolStr>) -> ServiceNodes {
-        ServiceNodes { name: name.into(), nodes, is_job: false, is_server: true, starts_after_others: false }
+        let name = name.into();
+        ServiceNodes { name, nodes, is_job: false, is_server: true, starts_after_others: false, is_worker: false }
     }
 
     /// Each node with its name for people: that of the service, and a number if there are several replicas.

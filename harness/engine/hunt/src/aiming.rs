@@ -249,19 +249,23 @@ fn initializes_once(scenario: &Scenario) -> bool {
 
 /// The services of a project that wait for others. They run its migrations, which any deployment can interrupt. The others
 /// are mostly databases, whose entrypoints create their data only once. Servers that the plan spares are left out.
-fn interruptible(scenario: &Scenario, plan: &Plan) -> Vec<Host> {
+pub(crate) fn interruptible(scenario: &Scenario, plan: &Plan) -> Vec<Host> {
     if !scenario.workload.runs_project_tests() || !plan.kinds.contains(&Kind::Crash) {
         return Vec::new();
     }
     let mut all = Vec::new();
     for service in scenario.target.services().into_iter().filter(|service| service.starts_after_others) {
         for node in service.nodes {
-            let is_spared =
-                plan.crash.iter().all(|victims| matches!(victims, Selector::Names(names) if !names.contains(&node)));
-            if service.is_job || !is_spared {
+            if service.is_job || may_kill(plan, &node) {
                 all.push(node);
             }
         }
     }
     all
+}
+
+/// Whether a plan has kills that may hit a node.
+pub(crate) fn may_kill(plan: &Plan, node: &Host) -> bool {
+    let spares = |victims: &Selector| matches!(victims, Selector::Names(names) if !names.contains(node));
+    plan.kinds.contains(&Kind::Crash) && !plan.crash.iter().all(spares)
 }

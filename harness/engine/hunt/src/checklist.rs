@@ -4,16 +4,18 @@
 //! in the plan hits each node alone and all nodes at once, for longer than the clients wait. No experiment has a victim that
 //! the plan does not allow.
 
+mod aimed_kills;
 mod progress;
 mod victims;
 
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_fault::{Effect, Fault, Grudge, Kind, On, Plan, Selector, Sides, TimedFault};
+use duress_fault::{Effect, Fault, Grudge, Host, Kind, On, Plan, Selector, Sides, TimedFault};
 use duress_scenario::{Faults, Scenario};
 use smol_str::SmolStr;
 
+pub use self::aimed_kills::Traffic;
 pub use self::progress::{ChecklistProgress, ChecklistRun};
 use self::victims::Victims;
 use crate::recipe::root::MIN_TIME;
@@ -45,14 +47,37 @@ pub struct ExperimentName {
 pub struct Experiment {
     /// Unique within the checklist.
     pub name: ExperimentName,
-    /// Each starts when the one before has ended.
-    pub faults: Vec<Fault>,
+    /// The faults, and the moments at which they strike.
+    pub steps: Steps,
+}
+
+/// The course of an experiment.
+#[derive(Clone, Debug)]
+pub enum Steps {
+    /// Each fault starts when the one before has ended.
+    InTurn(Vec<Fault>),
+    /// These nodes are killed several times during their first start.
+    KillsAtFirstStart(Vec<Host>),
+    /// In each of several slots, this worker is killed at another step of a job.
+    KillsDuringJobs(Host),
+}
+
+impl Experiment {
+    /// The number of [slots](Checklist::slot) that it takes.
+    pub fn slots(&self) -> u32 {
+        if matches!(self.steps, Steps::KillsDuringJobs(_)) { aimed_kills::KILLS_PER_WORKER } else { 1 }
+    }
+
+    /// Whether its script depends on the [`Traffic`] of an earlier run.
+    pub fn needs_traffic(&self) -> bool {
+        !matches!(self.steps, Steps::InTurn(_))
+    }
 }
 
 /// The experiments of a scenario, and their timing.
 #[derive(Clone, Debug, Default)]
 pub struct Checklist {
-    /// Those that hit all nodes come first. Empty unless the faults are random.
+    /// In the order of their runs. Empty unless the faults are random.
     pub experiments: Vec<Experiment>,
     /// The time for which the faults of an experiment last, together.
     hold: Duration,
@@ -61,8 +86,8 @@ pub struct Checklist {
 }
 
 impl Checklist {
-    /// The checklist for a scenario's plan.
-    pub fn new(scenario: &Scenario) -> Checklist {
+    /// The checklist for a scenario's plan. Only a simulated kill can strike at a message.
+    pub fn new(scenario: &Scenario, is_simulated: bool) -> Checklist {
         let plan = match &scenario.faults {
             // The faults of a single test last for all of it.
             Faults::Planned(plan) if !scenario.workload.runs_single_test() => plan,
@@ -71,31 +96,45 @@ impl Checklist {
         let longest = scenario.rounds().length;
         let hold = whole_millis(hold(scenario, plan).min(longest.mul_f64(MAX_FAULT_SHARE)));
         let rest = plan.interval.saturating_sub(plan.duration).max(MIN_TIME).min(longest - hold);
-        Checklist { experiments: experiments(scenario, plan), hold, rest: whole_millis(rest) }
+        Checklist { experiments: experiments(scenario, plan, is_simulated), hold, rest: whole_millis(rest) }
     }
 
-    /// The length of one experiment. It is at most that of the scenario's rounds.
+    /// The length of a usual experiment. It is at most that of the scenario's rounds.
     pub fn slot(&self) -> Duration {
         self.hold + self.rest
     }
 
     /// The faults of each of these experiments, one slot after the other. They are numbered in order, starting at 1.
-    pub fn script(&self, experiments: &[Experiment], seed: Seed) -> Vec<Vec<TimedFault>> {
-        let mut numbers = 1..;
-        let mut script = Vec::new();
-        for (experiment, slot) in experiments.iter().zip(0_u32..) {
-            let (earliest, latest) = (self.rest.mul_f64(LEAD.0), self.rest.mul_f64(LEAD.1));
-            let lead = seed.derive("checklist").decide(&[slot.into()]).between(earliest, latest);
-            let lasts = whole_millis(self.hold / experiment.faults.len() as u32);
-            let mut at = self.slot() * slot + whole_millis(lead);
-            let mut faults = Vec::new();
-            for (fault, number) in experiment.faults.iter().zip(&mut numbers) {
-                faults.push(TimedFault::fitted(number, at, lasts, fault.clone()));
-                at += lasts;
-            }
-            script.push(faults);
+    pub fn script(&self, experiments: &[Experiment], seed: Seed, traffic: &Traffic) -> Vec<Vec<TimedFault>> {
+        let mut script: Vec<Vec<TimedFault>> = Vec::new();
+        let mut slot = 0;
+        for experiment in experiments {
+            let first = 1 + script.iter().map(Vec::len).sum::<usize>() as u64;
+            script.push(match &experiment.steps {
+                Steps::InTurn(faults) => self.in_turn(faults, first, self.start(slot, seed)),
+                Steps::KillsAtFirstStart(nodes) => traffic.kills_at_first_start(nodes, first),
+                Steps::KillsDuringJobs(node) => {
+                    let starts = (slot..slot + experiment.slots()).map(|slot| self.start(slot, seed));
+                    traffic.kills_during_jobs(node, first, starts, self.hold / 2)
+                }
+            });
+            slot += experiment.slots();
         }
         script
+    }
+
+    /// The time of the first fault in a slot.
+    fn start(&self, slot: u32, seed: Seed) -> Duration {
+        let (earliest, latest) = (self.rest.mul_f64(LEAD.0), self.rest.mul_f64(LEAD.1));
+        self.slot() * slot + whole_millis(seed.derive("checklist").decide(&[slot.into()]).between(earliest, latest))
+    }
+
+    fn in_turn(&self, faults: &[Fault], first_number: u64, start: Duration) -> Vec<TimedFault> {
+        let lasts = whole_millis(self.hold / faults.len() as u32);
+        let timed = |(fault, index): (&Fault, u32)| {
+            TimedFault::fitted(first_number + u64::from(index), start + lasts * index, lasts, fault.clone())
+        };
+        faults.iter().zip(0..).map(timed).collect()
     }
 }
 
@@ -113,14 +152,19 @@ fn hold(scenario: &Scenario, plan: &Plan) -> Duration {
     plan.duration.max(timeout.mul_f64(TIMEOUTS_PER_FAULT))
 }
 
-fn experiments(scenario: &Scenario, plan: &Plan) -> Vec<Experiment> {
+fn experiments(scenario: &Scenario, plan: &Plan, is_simulated: bool) -> Vec<Experiment> {
     let victims = Victims::new(scenario, plan);
     let kinds = plan.drawable_kinds();
     let mut all = Vec::new();
     for kind in kinds.iter().filter(|kind| !kind.is_admin()) {
         all.extend(on_each_victim(*kind, plan, &victims));
     }
-    all.sort_by_key(|experiment| experiment.name.victim != victims::ALL_NODES);
+    // Kills find the most, and a run ends at its first finding.
+    let is_kill = |experiment: &Experiment| experiment.name.fault == Kind::Crash.standard_name();
+    all.sort_by_key(|experiment| (experiment.name.victim != victims::ALL_NODES, !is_kill(experiment)));
+    if is_simulated {
+        all.splice(..0, aimed_kills::experiments(scenario, plan));
+    }
     for (first, second) in PAIRS.into_iter().filter(|(first, second)| kinds.contains(first) && kinds.contains(second)) {
         all.extend(pair([first, second], plan, &victims));
     }
@@ -141,7 +185,8 @@ fn experiments(scenario: &Scenario, plan: &Plan) -> Vec<Experiment> {
 fn on_each_victim(kind: Kind, plan: &Plan, victims: &Victims<'_>) -> Vec<Experiment> {
     let effects = plan.effects(kind);
     let experiment = |victim: SmolStr, fault: Option<Fault>| {
-        Some(Experiment { name: ExperimentName { fault: kind.standard_name().into(), victim }, faults: vec![fault?] })
+        let name = ExperimentName { fault: kind.standard_name().into(), victim };
+        Some(Experiment { name, steps: Steps::InTurn(vec![fault?]) })
     };
     match kind.on() {
         On::Links => (victims.grudges().into_iter().zip(effects.iter().cycle()))
@@ -161,7 +206,7 @@ fn pair(kinds: [Kind; 2], plan: &Plan, victims: &Victims<'_>) -> Option<Experime
     let faults = kinds.iter().map(|kind| on_hosts(selector.clone(), plan.effects(*kind).first()?));
     let fault = format!("{:#} before {:#}", kinds[0], kinds[1]).into();
     let name = ExperimentName { fault, victim: victims.name(&selector) };
-    Some(Experiment { name, faults: faults.collect::<Option<_>>()? })
+    Some(Experiment { name, steps: Steps::InTurn(faults.collect::<Option<_>>()?) })
 }
 
 /// Each action and each upgrade once, and one fault of any other kind. Wiping every node in turn would test only how fast
@@ -178,7 +223,8 @@ fn administrative(kind: Kind, plan: &Plan, victims: &Victims<'_>) -> Vec<Experim
     for effect in effects {
         let Effect::Admin(effect) = effect else { continue };
         let name = ExperimentName { fault: effect.to_string().into(), victim: victims.name(selector) };
-        experiments.push(Experiment { name, faults: vec![Fault::Admin { selector: selector.clone(), effect }] });
+        let steps = Steps::InTurn(vec![Fault::Admin { selector: selector.clone(), effect }]);
+        experiments.push(Experiment { name, steps });
     }
     experiments
 }

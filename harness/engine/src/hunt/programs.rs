@@ -39,6 +39,7 @@ mod swarm;
 #[cfg(test)]
 mod tests;
 mod time_limits;
+mod traffic;
 mod trials;
 mod variables;
 mod window;

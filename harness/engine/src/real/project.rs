@@ -55,7 +55,7 @@ pub(super) fn scenario(
     let mut document = json!({
         "name": "compose",
         "target": {"kind": "compose", "file": file, "on_demand": []},
-        "workload": {"kind": "tests", "command": tests.command, "interval": "1s"},
+        "workload": {"kind": "tests", "command": tests.command, "interval": "2s"},
         "clients": 1,
         "limits": {"recovery": RECOVERY},
     });

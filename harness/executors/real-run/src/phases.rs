@@ -85,7 +85,7 @@ impl Driver<'_> {
             self.record(next.phase);
         };
         if let Some(commands) = &self.commands {
-            commands.abandon_hold().await;
+            commands.abandon_holds().await;
         }
         self.nemesis.end(&nemesis_tasks).await;
         tasks::boxed(self.nemesis.check_outside_state()).await?;

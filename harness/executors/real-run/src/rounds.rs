@@ -24,11 +24,12 @@ impl Driver<'_> {
             return self.stop_at_violation();
         }
         if let Some(commands) = &self.commands {
+            let healed = Instant::now();
             if !commands.pass_after_round().await {
                 return self.give_up("a final command failed after it");
             }
             // The failure may be a known finding.
-            if commands.release_tests().await && self.has_violation().await {
+            if commands.release_tests(healed).await && self.has_violation().await {
                 return self.stop_at_violation();
             }
             commands.hold_tests(self.lifecycle.round() + 1).await;

@@ -42,7 +42,7 @@ impl FaultScheduler {
     pub fn awaits_logs(&self) -> bool {
         let is_pending = |planned: &&ScheduledFault| match planned.state {
             ScheduleState::InRound(_) => true,
-            ScheduleState::Waiting | ScheduleState::Opening | ScheduleState::Open => self.phase != Phase::Ended,
+            ScheduleState::Waiting | ScheduleState::Opening(_) | ScheduleState::Open => self.phase != Phase::Ended,
             ScheduleState::Due { .. } | ScheduleState::Applied | ScheduleState::Abandoned => false,
         };
         let mut pending = self.planned.iter().filter(is_pending);
@@ -130,13 +130,13 @@ impl FaultScheduler {
         let planned = &mut self.planned[index];
         let (number, delay) = (planned.timed.number, planned.timed.when.as_ref()?.window()?.delay);
         let at = since.saturating_add(nanos(delay));
-        planned.state = ScheduleState::Opening;
+        planned.state = ScheduleState::Opening(at);
         Some(FaultCommand::Wait { at, timer: FaultTimer::Open { number, at } })
     }
 
     /// Starts to wait for the event of a window that opens `at` this time.
     pub(super) fn open(&mut self, number: u64, at: u64) -> Vec<FaultCommand> {
-        let Some(index) = self.in_state(number, ScheduleState::Opening) else { return Vec::new() };
+        let Some(index) = self.in_state(number, ScheduleState::Opening(at)) else { return Vec::new() };
         let Some(window) = self.planned[index].timed.when.as_ref().and_then(Trigger::window).cloned() else {
             return Vec::new();
         };

@@ -181,6 +181,7 @@ impl ComposeLayout {
             let has_dependents = dependencies.any(|dependency| dependency.service == service.name);
             entry.is_server = replicas[0].lifetime == Lifetime::Server || (has_dependents && !entry.is_job);
             entry.starts_after_others = !service.depends_on.is_empty() && replicas[0].lifetime != Lifetime::OnDemand;
+            entry.is_worker = !entry.is_job && !has_dependents && service.network.ports().next().is_none();
             all.push(entry);
         }
         all

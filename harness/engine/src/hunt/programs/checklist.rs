@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::{Class, Verdict};
 use duress_core::seed::Seed;
-use duress_fault::TimedFault;
+use duress_fault::{TimedFault, Trigger};
 use duress_hunt::checklist::{ChecklistRun, Experiment, ExperimentName};
 use duress_hunt::guided::Recipe;
 use duress_hunt::{Control, Origin, Purpose, RunResult};
@@ -24,11 +24,11 @@ impl ProgramExecutor<'_> {
     /// has completed none, the next one has half as many, because one experiment can cost a whole run its verdict.
     pub(super) fn run_experiments(&self, experiments: &[Experiment], control: &Control<'_>) -> Vec<RunResult> {
         let mut left = experiments.to_vec();
-        let mut results = Vec::new();
+        let mut results = Vec::from_iter(self.measure_traffic(experiments, control));
         let mut max_count = usize::MAX;
         let mut attempts = 0;
         while !left.is_empty() && attempts < MAX_ATTEMPTS && control.may_continue() {
-            let count = left.len().min(max_count).min(self.experiments_per_run(control));
+            let count = max_count.min(fitting(&left, self.slots_per_run(control)));
             let seed = control.seed.0.wrapping_add(results.len() as u64);
             let began = Instant::now();
             let Some((mut run, done)) = self.run_once(&left[..count], seed, control) else { break };
@@ -53,8 +53,17 @@ impl ProgramExecutor<'_> {
         results
     }
 
-    /// The number of experiments that fit into the scenario, and into the time that the search has left. At least 1.
-    fn experiments_per_run(&self, control: &Control<'_>) -> usize {
+    /// Makes a run without faults, if an experiment needs its traffic and no run has shown that yet.
+    fn measure_traffic(&self, experiments: &[Experiment], control: &Control<'_>) -> Option<RunResult> {
+        if !experiments.iter().any(Experiment::needs_traffic) || lock(&self.experience).traffic.is_some() {
+            return None;
+        }
+        let recipe = Recipe::new(control.seed.0, self.lengths(1).0, Vec::new()).unvaried();
+        self.run(Origin::Derived(Arc::new(recipe)), control)
+    }
+
+    /// The number of slots that fit into the scenario, and into the time that the search has left.
+    fn slots_per_run(&self, control: &Control<'_>) -> usize {
         let (base, slot) = (&self.swarm.base, self.checklist.slot());
         let affordable =
             control.time_left().map_or(usize::MAX, |left| lock(&self.experience).affordable_rounds(slot, left));
@@ -71,8 +80,10 @@ impl ProgramExecutor<'_> {
         seed: u64,
         control: &Control<'_>,
     ) -> Option<(RunResult, Vec<ExperimentName>)> {
-        let script = self.checklist.script(experiments, Seed(seed));
-        let (time, round) = self.lengths(experiments.len());
+        let traffic = lock(&self.experience).traffic.clone();
+        let has_traffic = traffic.is_some();
+        let script = self.checklist.script(experiments, Seed(seed), &traffic.unwrap_or_default());
+        let (time, round) = self.lengths(experiments.iter().map(Experiment::slots).sum());
         let origin = Origin::Derived(Arc::new(Recipe::new(seed, time, script.concat()).in_rounds(round).unvaried()));
         let scenario = self.scenario(&origin);
         let run = self.run(origin, control)?;
@@ -81,21 +92,39 @@ impl ProgramExecutor<'_> {
         let has_script = schedule(&scenario).iter().map(kind).eq(script.iter().flatten().map(kind));
         let has_verdict = run.verdict().0 != Verdict::Unknown;
         let outcome = self.trials().recorded(Purpose::Search, &scenario, 0).filter(|_| has_script && has_verdict);
-        let injections = outcome.map(|outcome| outcome.injections).unwrap_or_default();
-        let is_injected = |timed: &TimedFault| injections.iter().any(|injection| injection.event.fault == timed.number);
-        let done = experiments.iter().zip(&script).filter(|(_, faults)| faults.iter().all(is_injected));
-        Some((run, done.map(|(experiment, _)| experiment.name.clone()).collect()))
+        let Some(outcome) = outcome else { return Some((run, Vec::new())) };
+        let is_injected = |timed: &TimedFault| outcome.injections.iter().any(|one| one.event.fault == timed.number);
+        // A start may be over before the next of its kills.
+        let is_optional = |timed: &TimedFault| timed.when.as_ref().and_then(Trigger::awaited).is_some();
+        let mut done = Vec::new();
+        for (experiment, faults) in experiments.iter().zip(&script) {
+            let has_faults = faults.iter().all(|timed| is_injected(timed) || is_optional(timed));
+            if has_faults && (has_traffic || !experiment.needs_traffic()) {
+                done.push(experiment.name.clone());
+            }
+        }
+        Some((run, done))
     }
 
-    /// The length of a run with this many experiments, and of its rounds if it can have some.
-    fn lengths(&self, count: usize) -> (Duration, Option<Duration>) {
+    /// The length of a run with this many slots, and of its rounds if it can have some.
+    fn lengths(&self, slots: u32) -> (Duration, Option<Duration>) {
         let (base, slot) = (&self.swarm.base, self.checklist.slot());
-        let time = slot * count as u32;
+        let time = slot * slots;
         match base.obstacle_to_rounds() {
             None => (time, Some(slot)),
             Some(_) => (time.max(economy::min_length(base)).min(base.time), None),
         }
     }
+}
+
+/// The number of the first experiments that fit into this many slots. It is at least 1.
+fn fitting(experiments: &[Experiment], slots: usize) -> usize {
+    let mut used = 0;
+    let fits = |experiment: &&Experiment| {
+        used += experiment.slots() as usize;
+        used <= slots
+    };
+    experiments.iter().take_while(fits).count().max(1)
 }
 
 /// The reason why the last attempt at an experiment did not complete it.

@@ -68,7 +68,7 @@ impl<'a> ProgramExecutor<'a> {
         let also = request.options.also.as_deref();
         let mut swarm = Swarm::new(scenario, also.unwrap_or_default(), &engine.definitions())?;
         // The kinds that the hunt adds by itself are left to the search.
-        let checklist = Checklist::new(&swarm.base);
+        let checklist = Checklist::new(&swarm.base, backend.name() == SIM);
         let can_seek_races = backend.name() == SIM && request.options.search != Some(Search::Random);
         if swarm.races == Races::Requested && !can_seek_races {
             return Err(Failure::Usage("--also preempt needs `--backend sim` and a guided search".into()));
@@ -176,6 +176,9 @@ impl<'a> ProgramExecutor<'a> {
                 control.report_violations(&outcome.failed);
                 let mut experience = lock(&self.experience);
                 experience.add_failovers(&outcome.features.failovers);
+                if experience.traffic.is_none() {
+                    experience.traffic.clone_from(&outcome.features.traffic);
+                }
                 if let Some(cost) = outcome.cost.filter(|_| scenario.faults != Faults::None && !seeks_races) {
                     experience.add_cost(cost);
                 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use duress_core::seed::Seed;
 use duress_hunt::GRACE;
+use duress_hunt::checklist::Traffic;
 
 /// The number of failovers from which their duration is estimated.
 const MAX_FAILOVERS: usize = 200;
@@ -48,6 +49,8 @@ pub(super) struct RunCost {
 
 #[derive(Default)]
 pub(super) struct Experience {
+    /// That of the first run which has shown it.
+    pub(super) traffic: Option<Traffic>,
     /// The first failovers, in milliseconds.
     failovers: Vec<u32>,
     /// The costs of the latest runs with faults.

@@ -7,14 +7,15 @@ use std::time::Duration;
 use duress_core::history::{Event, EventKind, FaultEvent, Host, NodeReport, Stage};
 use duress_fault::{Kind, TriggerRole};
 use duress_hunt::aiming::{EventClass, EventCoverage, ObservedRound};
+use duress_hunt::checklist::Traffic;
 use duress_hunt::guided::Feature;
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 use super::clock::ScheduleClock;
-use super::events;
 use super::landmarks::FaultTimes;
 use super::pin::schedule;
+use super::{events, traffic};
 use crate::program_sim::{BlockBurst, TimelineEntry};
 use crate::{RunDir, node_logs};
 
@@ -35,6 +36,9 @@ pub(super) struct RunFeatures {
     /// The events that no earlier run had, and those at which faults struck.
     #[serde(skip_serializing_if = "EventCoverage::is_empty")]
     pub(super) aimed: EventCoverage,
+    /// Present if a simulated project has started and passed its first commands without a fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) traffic: Option<Traffic>,
 }
 
 impl RunFeatures {
@@ -98,6 +102,9 @@ impl RunRecords<'_> {
             }
             round.hits.clone_from(&times.hits);
             round.faults = faults;
+        }
+        if self.scenario.workload.runs_project_tests() {
+            features.traffic = self.timeline.and_then(|timeline| traffic::measure(self.history, timeline, &clock));
         }
         if let Some(directory) = self.directory {
             features.read_logs(self.scenario, directory, self.timeline.is_some());

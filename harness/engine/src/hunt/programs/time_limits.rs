@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use duress_hunt::GRACE;
+use duress_hunt::checklist::Experiment;
 
 use super::cluster::MAX_REPETITION;
 use super::executor::ProgramExecutor;
@@ -23,7 +24,7 @@ impl ProgramExecutor<'_> {
     /// The time that a search without `--time-limit` has at least, so that it finishes its checklist.
     pub(super) fn checklist_allowance(&self) -> Duration {
         let scheduled = if self.swarm.is_simulated { Duration::ZERO } else { self.checklist.slot() };
-        (scheduled + EXPERIMENT_ALLOWANCE) * self.checklist.experiments.len() as u32
+        (scheduled + EXPERIMENT_ALLOWANCE) * self.checklist.experiments.iter().map(Experiment::slots).sum()
     }
 
     /// The time by which a hunt can outlast its search's limit.

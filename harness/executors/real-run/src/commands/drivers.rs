@@ -38,8 +38,17 @@ impl Commands {
         let (mut running, end) = (JoinSet::new(), watch::Sender::new(None));
         let (mut turn, mut turn_at, mut aimed_until) = (round as u64 * TURNS_PER_ROUND, Instant::now(), 0);
         let is_available = |command| !self.available_nodes(command).is_empty();
+        let mut held_at = self.time_of_held_requests();
         loop {
             let aimed = self.aim(aimed_until).filter(|aimed| aimed.at < turn_at);
+            let next_at = aimed.as_ref().map_or(turn_at, |aimed| aimed.at);
+            if held_at.take_if(|held_at| *held_at <= next_at).is_some() {
+                tokio::select! {
+                    biased;
+                    _ = halt.wait_for(|halt| *halt) => break,
+                    () = tasks::boxed(self.send_held_requests()) => continue,
+                }
+            }
             tokio::select! {
                 biased;
                 Some(ended) = running.join_next() => {
@@ -52,7 +61,7 @@ impl Commands {
                     }
                     continue;
                 }
-                halted = timeout_at(aimed.as_ref().map_or(turn_at, |aimed| aimed.at), halt.wait_for(|halt| *halt)) => {
+                halted = timeout_at(next_at, halt.wait_for(|halt| *halt)) => {
                     if halted.is_ok() {
                         break;
                     }

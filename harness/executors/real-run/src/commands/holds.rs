@@ -1,63 +1,62 @@
 //! Lets a project's ordinary tests check that data survives a fault.
 //!
-//! Before each round, one execution of the tests is held between two of its requests, and its clocks stop. It continues once
-//! the other executions pass again. It has seen no outage, so it must pass too. Only a simulator can hold a program.
+//! Before each round, some executions of the tests are held just before a request, and their clocks stop. Each makes that one
+//! request [around the round's first fault](timing), and continues once the project has recovered. An execution that has got
+//! its usual reply has seen no outage, so it must pass. Only a simulator can hold a program.
+
+mod execution;
+mod timing;
 
 use std::net::Ipv4Addr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use duress_core::history::TypedFact;
 use duress_core::history::commands::{CommandRecord, CommandStatus, HeldTest, HoldOutcome};
+use duress_core::seed::Seed;
 use duress_deploy_api::ProcessId;
-use duress_deploy_api::requests::{RequestCommand, RequestStatus};
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use duress_deploy_api::requests::{Request, RequestCommand};
+use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
+use self::execution::{Finished, HeldExecution, control};
+use self::timing::Moment;
 use super::Commands;
-use crate::tasks;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// A run holds no further execution after this many have proved unfit for it, because each costs several more.
+/// A run holds no further execution after this many rounds have proved unfit for it, because each costs several more.
 const MAX_UNFIT: u32 = 2;
+/// After the faults, a queue has this many times `limits.recovery` to deliver a job again, or to deliver it twice.
+const RECOVERIES_PER_HOLD: u32 = 2;
 
 /// The holds of one run.
 #[derive(Default)]
 pub(super) struct Holds {
-    /// The latest execution of the tests before the faults, whose requests have been counted.
-    counted: Option<ProcessId>,
-    current: Option<Hold>,
+    /// The requests of the latest execution that has passed before the faults. Empty on real processes.
+    usual: Vec<Request>,
+    round: Option<HeldRound>,
+    /// Whether the tests have passed beside held executions.
+    is_proven: bool,
     unfit: u32,
 }
 
-/// An execution of the tests in a task of its own.
-struct Execution {
-    task: JoinHandle<CommandRecord>,
-    /// Kills it, and gives it this status.
-    end: oneshot::Sender<CommandStatus>,
-}
-
-impl Execution {
-    async fn kill(self, status: CommandStatus) -> Option<CommandRecord> {
-        // An execution that has just ended keeps its own status.
-        let _ = self.end.send(status);
-        self.task.await.ok()
-    }
-}
-
-/// An execution that waits at a gap between its requests, and the state of the run when it got there.
-struct Hold {
-    execution: Execution,
-    process: ProcessId,
-    gap: u32,
+/// The held executions of one round, and the state of the run when they were held.
+struct HeldRound {
+    executions: Vec<(Moment, HeldExecution)>,
+    /// The moments that have come, in order.
+    sent: Vec<Moment>,
     since: Instant,
-    /// The number of other executions that had passed.
-    passes: usize,
-    /// The number of faults that had begun.
-    faults: usize,
+    /// The number of other executions that had ended.
+    other_executions: usize,
+    begun_faults: usize,
     addresses: Vec<Ipv4Addr>,
+}
+
+/// All that a round did to its held executions, apart from the faults.
+struct Control {
+    requests: Vec<(Moment, usize)>,
+    sent: Vec<Moment>,
+    duration: Duration,
+    other_executions: usize,
 }
 
 impl Commands {
@@ -66,143 +65,180 @@ impl Commands {
         (0..self.all.len()).find(|command| self.all[*command].kind.meets_faults() && self.is_project_test(*command))
     }
 
-    /// `None` on real processes, and if the process has just ended.
-    fn request_status(&self, process: ProcessId, command: RequestCommand) -> Option<RequestStatus> {
-        self.cluster.site.direct_access()?.control_requests(process, command).ok()
+    /// Starts to follow the requests of an execution before the faults.
+    pub(super) fn watch_requests(&self, process: ProcessId) {
+        control(&self.cluster, process, RequestCommand::Watch { hold_after: None });
     }
 
-    /// Starts to count the requests of an execution before the faults.
-    pub(super) fn count_requests(&self, process: ProcessId) {
-        if self.request_status(process, RequestCommand::Watch { hold_at: None }).is_some() {
-            self.holds.lock().counted = Some(process);
+    /// Takes the requests of a watched execution that has passed as the usual ones.
+    pub(super) fn learn_requests(&self, process: ProcessId) {
+        if let Some(status) = control(&self.cluster, process, RequestCommand::Inspect) {
+            self.holds.lock().usual = status.requests;
         }
     }
 
-    /// Holds an execution of the tests for the `round` that follows. The cluster must be healthy.
+    /// Holds executions of the tests for the `round` that follows. The cluster must be healthy.
     pub(crate) async fn hold_tests(self: &Arc<Self>, round: usize) {
-        let counted = self.holds.lock().counted;
-        let Some(status) = counted.and_then(|process| self.request_status(process, RequestCommand::Inspect)) else {
+        if self.holds.lock().unfit >= MAX_UNFIT {
             return;
+        }
+        let seed = Seed(self.seed.derive("hold").decide(&[round as u64]).bits());
+        let requests = timing::choose(&self.holds.lock().usual, seed);
+        let begun_faults = self.cluster.scheduler.begun_faults();
+        if !self.hold_before(&requests).await {
+            return;
+        }
+        // An execution may have a lock, a port or a server's only connection, and so starve the round's other tests.
+        let is_proven = self.holds.lock().is_proven || self.passes_beside_held(round).await;
+        self.holds.lock().is_proven = is_proven;
+        if self.cluster.scheduler.begun_faults() != begun_faults {
+            self.abandon_holds().await;
+        } else if !is_proven {
+            self.holds.lock().unfit = MAX_UNFIT;
+            self.end_holds(Some(HoldOutcome::BlocksOthers)).await;
+        }
+    }
+
+    /// Holds one execution before each of these requests. Returns whether any has got there.
+    async fn hold_before(self: &Arc<Self>, requests: &[(Moment, usize)]) -> bool {
+        let Some(tests) = self.holdable_tests() else { return false };
+        let since = Instant::now();
+        let mut executions = Vec::new();
+        for &(moment, request) in requests {
+            executions.extend(HeldExecution::start(self, tests, request).await.map(|execution| (moment, execution)));
+        }
+        if executions.is_empty() {
+            return false;
+        }
+        let round = HeldRound {
+            executions,
+            sent: Vec::new(),
+            since,
+            other_executions: self.results.lock().executions_of_tests,
+            begun_faults: self.cluster.scheduler.begun_faults(),
+            addresses: self.cluster.addresses.lock().clone(),
         };
-        if status.gaps == 0 || self.holds.lock().unfit >= MAX_UNFIT {
-            return;
-        }
-        let gap = 1 + self.seed.derive("hold").decide(&[round as u64]).below(status.gaps.into()) as u32;
-        let faults = self.cluster.scheduler.begun_faults();
-        let Some(hold) = self.start_hold(gap).await else { return };
-        // The execution may have a lock, a port or a server's only connection, and so starve the round's other tests.
-        let lets_others_pass = self.tests_pass().await;
-        let has_met_fault = self.cluster.scheduler.begun_faults() != faults;
-        self.holds.lock().current = Some(hold);
-        if has_met_fault {
-            self.abandon_hold().await;
-        } else if !lets_others_pass {
-            self.end_hold(HoldOutcome::BlocksOthers).await;
-        }
+        self.holds.lock().round = Some(round);
+        true
     }
 
-    /// Runs the tests up to a gap. `None` if they do not get there.
-    async fn start_hold(self: &Arc<Self>, gap: u32) -> Option<Hold> {
-        let tests = self.holdable_tests()?;
-        let deadline = Instant::now() + self.time_limit_of_tests()?;
-        let process = Arc::new(OnceLock::new());
-        let (end, ended) = oneshot::channel();
-        let (commands, started) = (self.clone(), process.clone());
-        let task = tokio::spawn(tasks::boxed(async move {
-            let on_start = |process| {
-                commands.request_status(process, RequestCommand::Watch { hold_at: Some(gap) });
-                let _ = started.set(process);
-            };
-            commands.record_execution(tests, async { ended.await.unwrap_or(CommandStatus::Killed) }, &on_start).await
-        }));
-        let execution = Execution { task, end };
-        while !execution.task.is_finished() && Instant::now() < deadline {
-            sleep(POLL_INTERVAL).await;
-            let Some(&process) = process.get() else { continue };
-            if self.request_status(process, RequestCommand::Inspect).is_some_and(|status| status.is_held) {
-                return Some(Hold {
-                    execution,
-                    process,
-                    gap,
-                    since: Instant::now(),
-                    passes: self.results.lock().passes_of_tests,
-                    faults: self.cluster.scheduler.begun_faults(),
-                    addresses: self.cluster.addresses.lock().clone(),
-                });
+    /// Before the first round, this is also the first execution that finds the project's connections open. So it has the
+    /// usual requests, and the usual jobs for a hunt to aim at.
+    async fn passes_beside_held(&self, round: usize) -> bool {
+        if round > 0 { self.tests_pass().await } else { self.repeat_first_tests().await }
+    }
+
+    /// Kills the held executions, because they may be in the way of the others. Returns whether there were any.
+    pub(crate) async fn abandon_holds(&self) -> bool {
+        let had_any = self.end_holds(Some(HoldOutcome::Abandoned)).await;
+        self.holds.lock().unfit += u32::from(had_any);
+        had_any
+    }
+
+    async fn end_holds(&self, outcome: Option<HoldOutcome>) -> bool {
+        let Some(round) = self.holds.lock().round.take() else { return false };
+        for (_, execution) in round.executions {
+            let request = execution.request;
+            if let Some((record, outcome)) = execution.kill(CommandStatus::Killed).await.zip(outcome) {
+                self.record_hold(&record, request, outcome);
             }
-        }
-        debug!(gap, "the tests made fewer requests than before, so none is held");
-        execution.kill(CommandStatus::Killed).await;
-        None
-    }
-
-    /// Kills the held execution, and returns whether there was one.
-    pub(crate) async fn abandon_hold(&self) -> bool {
-        self.end_hold(HoldOutcome::Abandoned).await
-    }
-
-    async fn end_hold(&self, outcome: HoldOutcome) -> bool {
-        let Some(hold) = self.holds.lock().current.take() else { return false };
-        if let Some(record) = hold.execution.kill(CommandStatus::Killed).await {
-            self.record_hold(&record, hold.gap, outcome);
         }
         true
     }
 
-    /// Lets the held execution finish on the recovered cluster. Returns whether it has shown a violation.
-    pub(crate) async fn release_tests(self: &Arc<Self>) -> bool {
-        let Some(hold) = self.holds.lock().current.take() else { return false };
-        let Hold { process, gap, .. } = hold;
-        let duration = hold.since.elapsed();
-        let passes = self.results.lock().passes_of_tests - hold.passes;
-        let has_met_fault = self.cluster.scheduler.begun_faults() != hold.faults;
-        // The tests may have looked up a name before the hold.
-        let has_stale_address = *self.cluster.addresses.lock() != hold.addresses;
-        let Some(record) = self.release(hold).await else { return false };
-        let status = self.request_status(process, RequestCommand::Inspect).unwrap_or_default();
-        let outcome = match record.status {
-            CommandStatus::Succeeded => HoldOutcome::Passed,
-            CommandStatus::Failed if status.has_lost_connection || has_stale_address => HoldOutcome::LostConnection,
-            CommandStatus::Failed if has_met_fault && self.passes_control(gap, duration, passes).await => {
-                HoldOutcome::Failed
-            }
-            CommandStatus::Failed => HoldOutcome::FailsWithoutFault,
-            // It has ended with its node.
-            _ => HoldOutcome::Abandoned,
+    /// Lets the held executions finish on a cluster that has recovered since it was `healed`. Returns whether one has shown a
+    /// violation.
+    pub(crate) async fn release_tests(self: &Arc<Self>, healed: Instant) -> bool {
+        let Some(begun_faults) = self.holds.lock().round.as_ref().map(|round| round.begun_faults) else { return false };
+        if self.cluster.scheduler.begun_faults() == begun_faults {
+            self.end_holds(None).await;
+            return false;
+        }
+        sleep_until(healed + self.cluster.recovery * RECOVERIES_PER_HOLD).await;
+        let Some(round) = self.holds.lock().round.take() else { return false };
+        let control = Control {
+            requests: round.executions.iter().map(|(moment, execution)| (*moment, execution.request)).collect(),
+            sent: round.sent.clone(),
+            duration: round.since.elapsed(),
+            other_executions: self.results.lock().executions_of_tests - round.other_executions,
         };
-        self.record_hold(&record, gap, outcome);
-        outcome == HoldOutcome::Failed
+        let has_new_address = *self.cluster.addresses.lock() != round.addresses;
+        let finished = self.finish_all(round).await;
+        let mut outcomes: Vec<HoldOutcome> = finished.iter().map(|one| self.outcome(one, has_new_address)).collect();
+        if outcomes.contains(&HoldOutcome::Failed) && !self.passes_control(control).await {
+            self.holds.lock().unfit += 1;
+            for outcome in outcomes.iter_mut().filter(|outcome| **outcome == HoldOutcome::Failed) {
+                *outcome = HoldOutcome::FailsWithoutFault;
+            }
+        }
+        for (one, outcome) in finished.iter().zip(&outcomes) {
+            self.record_hold(&one.record, one.request, *outcome);
+        }
+        outcomes.contains(&HoldOutcome::Failed)
     }
 
-    async fn release(&self, hold: Hold) -> Option<CommandRecord> {
-        let Hold { mut execution, process, .. } = hold;
-        self.request_status(process, RequestCommand::Release);
-        match timeout(self.time_limit_of_tests()?, &mut execution.task).await {
-            Ok(ended) => ended.ok(),
-            Err(_) => execution.kill(CommandStatus::Failed).await,
+    async fn finish_all(&self, round: HeldRound) -> Vec<Finished> {
+        let mut all = Vec::new();
+        for (_, execution) in round.executions {
+            all.extend(execution.finish(self).await);
+        }
+        all
+    }
+
+    /// The outcome of an execution, if its control passes.
+    fn outcome(&self, finished: &Finished, has_new_address: bool) -> HoldOutcome {
+        // The tests may have looked up a name before the hold.
+        let has_stale_address = has_new_address && finished.status.unused_connections > 0;
+        match finished.record.status {
+            CommandStatus::Succeeded => HoldOutcome::Passed,
+            CommandStatus::Failed if finished.has_seen_fault(&self.holds.lock().usual) => HoldOutcome::SawFault,
+            CommandStatus::Failed if finished.status.has_lost_connection || has_stale_address => {
+                HoldOutcome::LostConnection
+            }
+            CommandStatus::Failed => HoldOutcome::Failed,
+            // It has ended with its node.
+            _ => HoldOutcome::Abandoned,
         }
     }
 
-    /// Repeats a hold without a fault: at the same gap, for as long, and with as many other executions meanwhile. Tests
-    /// fail this if they count all rows, or if a token expires.
-    async fn passes_control(self: &Arc<Self>, gap: u32, duration: Duration, passes: usize) -> bool {
-        let Some(hold) = self.start_hold(gap).await else { return false };
-        for _ in 0..passes {
+    /// Repeats a round's holds without a fault: at the same requests, for as long, and with as many other executions
+    /// meanwhile. Tests fail this if they count all rows, or if a token expires.
+    async fn passes_control(self: &Arc<Self>, control: Control) -> bool {
+        let release = Instant::now() + control.duration;
+        if !self.hold_before(&control.requests).await {
+            return false;
+        }
+        for moment in control.sent {
+            self.send(moment).await;
+        }
+        self.leave_data_behind(&control.requests).await;
+        for _ in 0..control.other_executions {
             // Tests that also fail now and then on a healthy cluster prove nothing by one failure.
             if !self.tests_pass().await {
-                hold.execution.kill(CommandStatus::Killed).await;
+                self.end_holds(None).await;
                 return false;
             }
         }
-        sleep_until(hold.since + duration).await;
-        self.release(hold).await.is_some_and(|record| record.status == CommandStatus::Succeeded)
+        sleep_until(release).await;
+        let Some(round) = self.holds.lock().round.take() else { return false };
+        let finished = self.finish_all(round).await;
+        let passed = finished.iter().filter(|one| one.record.status == CommandStatus::Succeeded);
+        passed.count() == control.requests.len()
     }
 
-    fn record_hold(&self, record: &CommandRecord, gap: u32, outcome: HoldOutcome) {
-        debug!(gap, ?outcome, "a held execution of the tests has ended");
-        self.holds.lock().unfit +=
-            u32::from(matches!(outcome, HoldOutcome::BlocksOthers | HoldOutcome::FailsWithoutFault));
-        self.cluster.recorder.record(HeldTest::new(record.started, gap, outcome).about(&record.host));
+    /// Kills an execution after each request that comes before a fault. Those that fail under faults do not clean up either.
+    async fn leave_data_behind(self: &Arc<Self>, requests: &[(Moment, usize)]) {
+        let Some(tests) = self.holdable_tests() else { return };
+        for (_, request) in requests.iter().filter(|(moment, _)| *moment == Moment::Before) {
+            if let Some(execution) = HeldExecution::start(self, tests, request + 1).await {
+                execution.kill(CommandStatus::Killed).await;
+            }
+        }
+    }
+
+    fn record_hold(&self, record: &CommandRecord, request: usize, outcome: HoldOutcome) {
+        debug!(request, ?outcome, "a held execution of the tests has ended");
+        self.cluster.recorder.record(HeldTest::new(record.started, request as u32 + 1, outcome).about(&record.host));
     }
 
     async fn tests_pass(&self) -> bool {

@@ -8,7 +8,7 @@ mod single;
 mod templates;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use duress_core::history::commands::{CommandKind, CommandRecord, CommandStatus};
@@ -47,8 +47,8 @@ struct Results {
     executions: usize,
     /// The commands that have succeeded at least once, each with the duration of its latest success.
     succeeded: BTreeMap<usize, Duration>,
-    /// The number of times that a project's tests have passed without being held.
-    passes_of_tests: usize,
+    /// The number of times that a project's tests have run without being held.
+    executions_of_tests: usize,
     /// Whether an execution did not run to its end, which rules out the `finally` commands.
     has_incomplete: bool,
     /// The state in which a single test hangs, and its duration until then. It may exit once it has printed its stacks.
@@ -189,9 +189,10 @@ impl Commands {
     /// Executes a command once. If `interruption` comes first, the command is killed and gets that status.
     async fn execute(&self, command: usize, interruption: impl Future<Output = CommandStatus>) -> CommandRecord {
         let TestCommand { kind, .. } = self.all[command];
+        let watched = OnceLock::new();
         let on_start = |process| {
             if kind == CommandKind::First && self.is_project_test(command) {
-                self.count_requests(process);
+                self.watch_requests(*watched.get_or_init(|| process));
             }
         };
         let began = Instant::now();
@@ -201,11 +202,14 @@ impl Commands {
         if kind.meets_faults() {
             self.cluster.scheduler.operation();
         }
+        if let Some(process) = watched.get().filter(|_| outcome == Outcome::Ok) {
+            self.learn_requests(*process);
+        }
         let mut results = self.results.lock();
         if outcome == Outcome::Ok {
             results.succeeded.insert(command, began.elapsed());
-            results.passes_of_tests += usize::from(self.is_project_test(command));
         }
+        results.executions_of_tests += usize::from(self.is_project_test(command));
         results.has_incomplete |= outcome == Outcome::Info;
         record
     }

@@ -112,6 +112,12 @@ impl Commands {
         Ok(())
     }
 
+    /// Runs the tests once more before the faults, and returns whether they have passed.
+    pub(super) async fn repeat_first_tests(&self) -> bool {
+        let Some(limit) = self.time_limit_of_tests() else { return false };
+        self.execute(0, status_after(limit, CommandStatus::Killed)).await.status == CommandStatus::Succeeded
+    }
+
     async fn passes_again(&self, commands: &[usize]) -> bool {
         for command in commands {
             if self.attempt_until_passed(*command).await.status != CommandStatus::Succeeded {
@@ -127,8 +133,9 @@ impl Commands {
         for command in &finals {
             self.record(&self.planned(*command));
         }
+        let healed = Instant::now();
         if self.passes_again(&finals).await {
-            self.release_tests().await;
+            self.release_tests(healed).await;
         }
     }
 
@@ -137,7 +144,7 @@ impl Commands {
     pub(crate) async fn pass_after_round(&self) -> bool {
         let cluster = &self.cluster;
         let began = Instant::now();
-        let limit = cluster.scaled(cluster.recovery);
+        let mut limit = cluster.scaled(cluster.recovery);
         for command in self.of_kind(CommandKind::is_final) {
             let mut streak = self.streak(command);
             let mut backoff = Backoff::default();
@@ -150,6 +157,7 @@ impl Commands {
                     continue;
                 }
                 streak.fail();
+                limit = self.limit_without_holds(began).await.unwrap_or(limit);
                 if began.elapsed() > limit {
                     return false;
                 }
@@ -168,9 +176,8 @@ impl Commands {
         let host = self.unrecorded_host(command);
         let log = format!("actions/{host}/{log}");
         let result = timeout(limit, tasks::boxed(cluster.run_test(step.clone(), nodes[0], host, &log, &|_| {}))).await;
-        let has_passed = matches!(result, Ok(Some(result)) if result.is_success());
-        self.results.lock().passes_of_tests += usize::from(has_passed && self.is_project_test(command));
-        has_passed
+        self.results.lock().executions_of_tests += usize::from(self.is_project_test(command));
+        matches!(result, Ok(Some(result)) if result.is_success())
     }
 
     fn unrecorded_host(&self, command: usize) -> &Host {
@@ -191,13 +198,17 @@ impl Commands {
             && self.all[command].step == self.all[0].step
     }
 
-    /// The time after which the tests hang, if they have passed before the faults.
-    pub(super) fn time_limit_of_tests(&self) -> Option<Duration> {
+    /// The duration of the tests before the faults, if they have passed then.
+    pub(super) fn duration_of_tests(&self) -> Option<Duration> {
         if !self.plan.is_for_project() || self.all.first()?.kind != CommandKind::First {
             return None;
         }
-        let usual = *self.results.lock().succeeded.get(&0)?;
-        Some(usual * MAX_SLOWDOWN + self.cluster.scaled(self.cluster.recovery))
+        self.results.lock().succeeded.get(&0).copied()
+    }
+
+    /// The time after which the tests hang.
+    pub(super) fn time_limit_of_tests(&self) -> Option<Duration> {
+        Some(self.duration_of_tests()? * MAX_SLOWDOWN + self.cluster.scaled(self.cluster.recovery))
     }
 
     /// One pass is enough, except for the final execution of tests that have also run under a fault.
@@ -208,13 +219,19 @@ impl Commands {
         Streak { passes: 0, required: if needs_several { STREAKS[0] } else { 1 } }
     }
 
+    /// Held executions may be in the way of a slow recovery. If so, ends them, and returns the time since the recovery
+    /// `began` that gives the target its whole limit without them.
+    async fn limit_without_holds(&self, began: Instant) -> Option<Duration> {
+        let recovery = self.cluster.scaled(self.cluster.recovery);
+        (began.elapsed() > recovery / 2 && self.abandon_holds().await).then(|| began.elapsed() + recovery)
+    }
+
     /// Returns the last attempt. Unless that has passed or has no result, it began after `limits.recovery`.
     async fn attempt_until_passed(&self, command: usize) -> CommandRecord {
         let own = &self.all[command];
         let hangs_after = self.time_limit_of_tests().filter(|_| self.is_project_test(command));
         let began = Instant::now();
-        let recovery = self.cluster.scaled(self.cluster.recovery);
-        let mut limit = recovery;
+        let mut limit = self.cluster.scaled(self.cluster.recovery);
         let mut streak = self.streak(command);
         let mut backoff = Backoff::default();
         let mut failures = 0;
@@ -233,9 +250,8 @@ impl Commands {
             }
             streak.fail();
             failures += 1;
-            // The held execution may be in the way, so the target gets its whole time without it.
-            if began.elapsed() > recovery / 2 && self.abandon_hold().await {
-                limit = began.elapsed() + recovery;
+            if let Some(longer) = self.limit_without_holds(began).await {
+                limit = longer;
                 continue;
             }
             let is_retried = match record.status {

@@ -1,0 +1,96 @@
+//! One execution of a project's tests that is held, makes one request on command, and finishes later.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use duress_core::history::commands::{CommandRecord, CommandStatus};
+use duress_deploy_api::ProcessId;
+use duress_deploy_api::requests::{Request, RequestCommand, RequestStatus};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::debug;
+
+use crate::cluster::Cluster;
+use crate::commands::Commands;
+use crate::tasks;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// `None` on real processes.
+pub(super) fn control(cluster: &Cluster, process: ProcessId, command: RequestCommand) -> Option<RequestStatus> {
+    cluster.site.direct_access()?.control_requests(process, command).ok()
+}
+
+pub(super) struct HeldExecution {
+    task: JoinHandle<CommandRecord>,
+    /// Kills it, and gives it this status.
+    end: oneshot::Sender<CommandStatus>,
+    pub(super) process: ProcessId,
+    /// The index of the request before which it was held at first.
+    pub(super) request: usize,
+    /// Whether that request may have met a fault.
+    pub(super) is_exposed: bool,
+}
+
+/// An execution that has run to its end.
+pub(super) struct Finished {
+    pub(super) record: CommandRecord,
+    pub(super) request: usize,
+    pub(super) status: RequestStatus,
+    is_exposed: bool,
+}
+
+impl Finished {
+    /// Whether the tests can have noticed a fault, given the `usual` form of their requests.
+    pub(super) fn has_seen_fault(&self, usual: &[Request]) -> bool {
+        let reply = |requests: &[Request]| requests.get(self.request).and_then(|request| request.reply);
+        self.is_exposed && reply(&self.status.requests).is_none_or(|own| Some(own) != reply(usual))
+    }
+}
+
+impl HeldExecution {
+    /// Runs the `tests` until they are about to begin the `request` with this index. `None` if they do not get there.
+    pub(super) async fn start(commands: &Arc<Commands>, tests: usize, request: usize) -> Option<HeldExecution> {
+        let deadline = Instant::now() + commands.time_limit_of_tests()?;
+        let started = Arc::new(OnceLock::new());
+        let (end, ended) = oneshot::channel();
+        let (owner, process) = (commands.clone(), started.clone());
+        let task = tokio::spawn(tasks::boxed(async move {
+            let on_start = |id| {
+                control(&owner.cluster, id, RequestCommand::Watch { hold_after: Some(request) });
+                let _ = process.set(id);
+            };
+            owner.record_execution(tests, async { ended.await.unwrap_or(CommandStatus::Killed) }, &on_start).await
+        }));
+        while !task.is_finished() && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+            let Some(&process) = started.get() else { continue };
+            if control(&commands.cluster, process, RequestCommand::Inspect).is_some_and(|status| status.is_held) {
+                return Some(HeldExecution { task, end, process, request, is_exposed: false });
+            }
+        }
+        debug!(request, "the tests made fewer requests than before, so they are not held");
+        drop(end);
+        let _ = task.await;
+        None
+    }
+
+    pub(super) async fn kill(self, status: CommandStatus) -> Option<CommandRecord> {
+        // An execution that has just ended keeps its own status.
+        let _ = self.end.send(status);
+        self.task.await.ok()
+    }
+
+    /// Releases the execution, and waits for its end.
+    pub(super) async fn finish(mut self, commands: &Commands) -> Option<Finished> {
+        let HeldExecution { process, request, is_exposed, .. } = self;
+        control(&commands.cluster, process, RequestCommand::Release);
+        let record = match timeout(commands.time_limit_of_tests()?, &mut self.task).await {
+            Ok(ended) => ended.ok()?,
+            Err(_) => self.kill(CommandStatus::Failed).await?,
+        };
+        let status = control(&commands.cluster, process, RequestCommand::Inspect)?;
+        Some(Finished { record, request, status, is_exposed })
+    }
+}
