@@ -6,6 +6,7 @@ mod shard;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
 use duress_artifacts::hunt::{ci_report, coverage, store_pages};
@@ -129,6 +130,8 @@ struct RerunArgs {
 
 /// The directory of regression seeds. The user opts in by creating it.
 pub(crate) const REGRESSIONS: &str = "duress-seeds";
+/// The limit on the trial of a project's tests, unless the search has a longer one.
+const MIN_TRIAL_TIME: Duration = Duration::from_secs(600);
 
 impl HuntArgs {
     fn request(&self, scenario: &Scenario) -> Result<HuntRequest, Failure> {
@@ -168,7 +171,8 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let mut scenario = args.project.scenario(scenario_args, args.duration.as_deref())?;
     let request = args.request(&scenario)?;
     if let Some(backend) = &request.backend {
-        args.project.try_tests(scenario_args, backend, &mut scenario)?;
+        let time_limit = request.options.time.unwrap_or_default().max(MIN_TRIAL_TIME);
+        args.project.try_tests(scenario_args, backend, &mut scenario, Some(time_limit))?;
     }
     if let Some(shard) = args.shard.shard {
         return shard::hunt(args, &scenario, request, shard);

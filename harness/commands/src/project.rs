@@ -4,11 +4,12 @@ use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use duress_core::history::commands::UnrepeatableTests;
 use duress_engine::Failure;
 use duress_engine::real::{self, ProjectTests};
-use duress_scenario::Scenario;
+use duress_scenario::{Scenario, format_duration};
 
 use crate::args::{ProjectArgs, ScenarioArgs};
 use crate::frontend::engine;
@@ -86,14 +87,21 @@ impl ProjectArgs {
     }
 
     /// Runs the named tests without faults, and adapts the scenario to them.
-    pub(crate) fn try_tests(&self, args: &ScenarioArgs, backend: &str, scenario: &mut Scenario) -> Result<(), Failure> {
+    pub(crate) fn try_tests(
+        &self,
+        args: &ScenarioArgs,
+        backend: &str,
+        scenario: &mut Scenario,
+        time_limit: Option<Duration>,
+    ) -> Result<(), Failure> {
         if self.tests().is_empty() || self.is_single_test(args) {
             return Ok(());
         }
         if !args.json {
-            println!("Running the tests without faults first.");
+            let bound = time_limit.map(|limit| format!(", for at most {}", format_duration(limit)));
+            println!("Running the tests without faults first{}.", bound.unwrap_or_default());
         }
-        let cause = match real::try_tests(engine(), backend, &args.out, scenario)? {
+        let cause = match real::try_tests(engine(), backend, &args.out, scenario, time_limit)? {
             None => return Ok(()),
             Some(UnrepeatableTests::AfterInterruption) => "fail on the data of an interrupted execution",
             Some(_) => "cannot run twice on the same data",

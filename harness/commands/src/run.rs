@@ -47,7 +47,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Failure> {
     if args.pcap {
         real::check_capture(backend, &scenario)?;
     }
-    args.project.try_tests(scenario_args, backend.name(), &mut scenario)?;
+    args.project.try_tests(scenario_args, backend.name(), &mut scenario, None)?;
     let directory = RunDir::with_scenario(engine(), &scenario_args.out, &scenario.name, &scenario)?;
     duress_engine::project::Project::store(args.project.source(scenario_args).as_deref(), &directory)?;
     if !scenario_args.json {

@@ -25,6 +25,8 @@ use duress_standard_workloads::custom;
 use duress_target_api::client::RetryPolicy;
 use duress_workload_api::{CombinedGenerator, ConfiguredWorkload, Generator, WorkloadSize};
 
+#[cfg(feature = "run")]
+pub(crate) use self::durability::time_to_expiry;
 pub(crate) use self::durability::write_tracker;
 pub(crate) use self::examiner::manual_examiner;
 #[cfg(feature = "run")]

@@ -40,4 +40,5 @@ pub(crate) use isolation::Confirmation;
 pub use launch::{LaunchOptions, execute};
 pub use preflight::{backend, check, check_capture};
 pub use project::{ProjectTests, scenario_for_command, try_tests};
+pub(crate) use refusals::NATIVE;
 pub use testable::{Testable, testable_in};

@@ -211,8 +211,17 @@ impl FuseDisk {
     }
 
     /// Watches which files outside this disk the next incarnation of its node uses.
-    pub fn watch_outside_files(&self) {
-        self.outside.lock().get_or_insert_with(|| OutsideFiles::new(self.device)).restart();
+    ///
+    /// # Errors
+    /// If no thread can be started for that.
+    pub fn watch_outside_files(&self) -> Result<(), DiskError> {
+        let mut outside = self.outside.lock();
+        if outside.is_none() {
+            *outside =
+                Some(OutsideFiles::new(self.device).map_err(|error| self.error("watch the files beside", error))?);
+        }
+        outside.iter_mut().for_each(OutsideFiles::restart);
+        Ok(())
     }
 
     /// See [`OutsideFiles::read_back`].

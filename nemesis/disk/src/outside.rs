@@ -8,6 +8,7 @@ mod access;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata};
+use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 
 use self::access::Access;
 pub(crate) use self::access::CALLS;
-use crate::on_isolated_thread;
+use crate::isolated_thread::IsolatedThread;
 use crate::overlays::OverlayDevices;
 
 /// A node keeps writing a file if its changes span this long, and a directory if its new files do.
@@ -76,6 +77,8 @@ pub struct OutsideFiles {
     reads: Option<Inotify>,
     found: BTreeSet<PathBuf>,
     last_sample: Duration,
+    /// Resolves the paths of directories, which may lead through the disk.
+    resolver: IsolatedThread,
 }
 
 fn path_in(directory: &File, name: &OsStr) -> PathBuf {
@@ -130,9 +133,12 @@ impl OutsideFiles {
     pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
     /// Takes the `st_dev` of the node's disk.
-    pub fn new(disk: u64) -> OutsideFiles {
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub fn new(disk: u64) -> io::Result<OutsideFiles> {
         let (directories, ignored, opened, found) = Default::default();
-        OutsideFiles {
+        Ok(OutsideFiles {
             disk,
             overlays: OverlayDevices::default(),
             directories,
@@ -141,7 +147,8 @@ impl OutsideFiles {
             reads: None,
             found,
             last_sample: Duration::ZERO,
-        }
+            resolver: IsolatedThread::start()?,
+        })
     }
 
     /// Begins a new incarnation.
@@ -213,12 +220,12 @@ impl OutsideFiles {
         if holds_no_state || self.ignored.contains(path) {
             return None;
         }
-        // The path may lead through the disk.
-        let (device, resolved) = on_isolated_thread(|| {
-            let directory = open_directory(thread, path)?;
+        let unresolved = path.to_owned();
+        let (device, resolved) = self.resolver.run(move || {
+            let directory = open_directory(thread, &unresolved)?;
             let resolved = fs::read_link(format!("/proc/thread-self/fd/{}", directory.as_raw_fd())).ok()?;
             Some((directory.metadata().ok()?.dev(), resolved))
-        })?;
+        })??;
         if device == self.disk || self.overlays.overlay(device).is_some() {
             if self.ignored.len() >= MAX_IGNORED {
                 self.ignored.clear();

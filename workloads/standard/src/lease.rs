@@ -1,7 +1,7 @@
 //! Leases that their owners keep alive, as for service discovery, sessions and leader election.
 //!
 //! Each slot obtains a lease for a key of its own, and then alternates between reading the key and renewing the lease. It
-//! starts again with a new key once the key is gone, or after `hold`.
+//! starts again with a new key once the key is gone, or after `hold`. The final reads wait for all keys to expire.
 
 mod checker;
 
@@ -11,8 +11,14 @@ use duress_checker_api::Checker;
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::plugin::{KeySpace, Opt, OptionError, Opts, TargetFacts};
 use duress_core::seed::Seed;
-use duress_workload_api::{Generator, Next, Slot, Workload, WorkloadSize};
+use duress_workload_api::{FinalOp, Generator, Next, Slot, Workload, WorkloadSize};
 
+/// The name of the workload.
+pub const NAME: &str = "lease";
+/// The time by which a key may outlast its lease. MongoDB, for example, deletes expired keys once a minute.
+pub const MAX_LATENESS: Duration = Duration::from_secs(120);
+/// The final reads cover this many leases of each slot. Those are the latest.
+const MAX_FINAL_READS: usize = 50;
 /// Creates a lease, and its key unless [`ATTACH`] does.
 const GRANT: &str = "grant";
 /// Creates a key that disappears with its lease.
@@ -44,11 +50,11 @@ struct LeaseWorkload;
 
 impl duress_core::plugin::Workload for LeaseWorkload {
     fn name(&self) -> &'static str {
-        "lease"
+        NAME
     }
 
     fn about(&self) -> &'static str {
-        "renews leases on keys; no key may disappear before its lease ends"
+        "renews leases on keys; each key must last as long as its lease, and then expire"
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -90,7 +96,8 @@ impl Workload for LeaseWorkload {
             until: Duration::ZERO,
         };
         let owners = (0..size.concurrency).map(owner).collect();
-        Box::new(Leases { lease, hold: options.duration("hold"), attaches: options.flag("attach"), owners })
+        let attaches = options.flag("attach");
+        Box::new(Leases { lease, hold: options.duration("hold"), attaches, nodes: size.nodes, owners })
     }
 
     fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
@@ -126,6 +133,7 @@ struct Leases {
     lease: Duration,
     hold: Duration,
     attaches: bool,
+    nodes: usize,
     /// Indexed by slot.
     owners: Vec<Owner>,
 }
@@ -169,5 +177,14 @@ impl Generator for Leases {
             Step::Attach => owner.due = now,
             Step::Read | Step::Renew => {}
         }
+    }
+
+    fn finale(&self) -> Vec<FinalOp> {
+        let ids = |owner: &Owner| (1..=owner.id).rev().step_by(self.owners.len()).take(MAX_FINAL_READS);
+        let read = |id: usize| {
+            let key = format!("{KEY_PREFIX}{id}");
+            FinalOp { node: id % self.nodes, op: Op::on(Function::Read, key.as_str(), Value::Nil) }
+        };
+        self.owners.iter().flat_map(ids).map(read).collect()
     }
 }

@@ -10,7 +10,7 @@ use duress_engine::hunt::{Hunt, HuntEvent, HuntRequest, Search};
 use duress_engine::{Failure, RunDir};
 use duress_scenario::Scenario;
 
-use super::{HuntArgs, REGRESSIONS};
+use super::HuntArgs;
 use crate::frontend::engine;
 
 /// Validates a shard as far as the submitting machine can.
@@ -48,9 +48,6 @@ pub(super) fn hunt(
     Hunt::validate(engine(), scenario, &whole)?;
     FileRecorder::of(engine()).start(scenario);
     let file = args.shard.open(shard, out, &scenario.name, "hunt", inputs)?;
-    if options.regressions.is_some() {
-        eprintln!("warning: shards neither run nor save the regression seeds in {REGRESSIONS}");
-    }
     let state = match if args.resume { HuntShard::resume(&file)? } else { None } {
         Some(state) if state.finished => state,
         resumed => {

@@ -74,11 +74,14 @@ fn provide_buildable<S: ImageStore>(store: &S, spec: &ContainerSpec, build: &Bui
             report(&format!("the image {name} is older than {}", file.display()));
             return store.build(&spec.image, build);
         }
-        Some(file) => report(&format!(
-            "warning: the image {name} is older than {}, so the run may test old code; a build needs Docker, Podman or Buildah",
-            file.display()
-        )),
-        None => report(&format!("using the existing image {name} without a build; {remedy}")),
+        Some(file) if spec.pull != PullPolicy::Never => {
+            return Err(io::Error::other(format!(
+                "it is older than {}, and a build needs Docker, Podman or Buildah; to test the old image, set \
+                 `pull_policy: never`",
+                file.display()
+            )));
+        }
+        _ => report(&format!("using the existing image {name} without a build; {remedy}")),
     }
     Ok(existing.id)
 }

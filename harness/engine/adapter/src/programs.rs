@@ -42,6 +42,8 @@ pub struct NodePlacement<'a> {
     pub data: &'a Path,
     /// Whether the node's host starts its processes as root.
     pub is_root: bool,
+    /// Whether the workload is the user's own commands, which expect a cluster that has started completely.
+    pub runs_commands: bool,
 }
 
 /// The container image for a node's host. [`ContainerSpec`] has the same with types.

@@ -8,7 +8,7 @@ use duress_checker_api::isolation::{ISOLATION, Level, Order};
 use duress_core::plugin::{Opts, WorkloadScope};
 use duress_lifecycle::TrackerFactory;
 use duress_scenario::{CheckerConfig, Scenario, Workload};
-use duress_standard_workloads::custom;
+use duress_standard_workloads::{custom, lease};
 
 use super::tracker::Tracker;
 
@@ -147,8 +147,17 @@ pub(super) fn checkers(scenario: &Scenario) -> Vec<LostWrites> {
     instances.map(|workloads| LostWrites::new(workloads, max_lag)).collect()
 }
 
+/// The time after which the final reads must no longer find the key of a lease, if the scenario has leases.
+pub(crate) fn time_to_expiry(scenario: &Scenario) -> Option<Duration> {
+    let is_standard = |part: &Workload| part.kind() == lease::NAME && part.options.has("attach");
+    let part = scenario.workload.parts().into_iter().find(is_standard)?;
+    Some(part.options.duration("lease") + lease::MAX_LATENESS)
+}
+
 /// The tracker with which an executor chooses the final reads to repeat. `None` if none is ever repeated.
 pub(crate) fn write_tracker(scenario: &Scenario) -> Option<TrackerFactory> {
-    let workloads = repeats_reads(scenario).then(|| tracked(scenario, |_| true))??;
+    let untracked = || scenario.workload.scopes().into_iter().map(|scope| (scope, None)).collect();
+    let workloads = repeats_reads(scenario).then(|| tracked(scenario, |_| true)).flatten();
+    let workloads: Vec<_> = workloads.or_else(|| time_to_expiry(scenario).map(|_| untracked()))?;
     Some(TrackerFactory(Arc::new(move || Box::new(Tracker::new(&workloads)))))
 }

@@ -168,6 +168,8 @@ impl<'a> Hunt<'a> {
 
         let time_limit = self.time_limit();
         let is_overdue = || time_limit.is_some_and(|limit| began.elapsed() > limit.saturating_add(GRACE));
+        executor
+            .set_deadline(time_limit.and_then(|limit| began.checked_add(limit.checked_add(self.overtime().search)?)));
         let divergence = executor.check_determinism(base, &is_overdue);
         earlier.0.nondeterministic_seed = earlier.0.nondeterministic_seed.or(divergence.as_ref().map(|_| base));
         let search = SearchOptions {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use duress_fault::Kind;
 use duress_hunt::guided::CaseFormat;
@@ -98,6 +98,9 @@ pub(super) trait HuntExecutor: Executor {
 
     /// Runs a seed twice, if the runs are meant to be identical, and returns their difference.
     fn check_determinism(&self, seed: u64, is_overdue: &(dyn Fn() -> bool + Sync)) -> Option<Divergence>;
+
+    /// Sets the time at which all runs must end, if they do not watch the time limit themselves.
+    fn set_deadline(&self, _deadline: Option<Instant>) {}
 
     /// Shrinks a failing run. Returns `None` if the run is not on record and does not fail again.
     fn investigate(&self, example: &Example) -> Option<Investigation>;

@@ -81,15 +81,15 @@ impl SeedStore {
         store.unfitting = unfitting;
         store.known.extend(cases.into_iter().map(Origin::Derived));
         if store.known.len() > MAX_REGRESSIONS {
-            engine
-                .warn(&format!("warning: {}: only the first {MAX_REGRESSIONS} regressions run", store.file.display()));
+            let file = store.file.display();
+            return Err(Failure::Usage(format!("{file}: more than {MAX_REGRESSIONS} regressions; delete the oldest")));
         }
         Ok(store)
     }
 
     /// The runs that failed in earlier hunts.
     pub(super) fn origins(&self) -> Vec<Origin> {
-        self.known.iter().take(MAX_REGRESSIONS).cloned().collect()
+        self.known.clone()
     }
 
     fn case_file(&self) -> PathBuf {

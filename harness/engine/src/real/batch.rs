@@ -1,6 +1,6 @@
 //! Executes many runs side by side, each in its own sandbox.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -24,7 +24,7 @@ use crate::assemble::Scope;
 use crate::program_sim::{self, SimulationOptions, SimulationRecord};
 use crate::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, SIM};
 
-/// The time between two checks of whether a simulated run is overdue.
+/// The time between two checks of whether a run is overdue.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The files that a [`Batch`] keeps. Runs that are not valid always keep all of theirs.
@@ -105,7 +105,7 @@ pub struct Batch<'a> {
     jobs: Option<usize>,
     keep: Keep,
     varied: Varied,
-    /// After this time no run starts, and simulations are abandoned. The batch shares it with its clones.
+    /// After this time no run starts, and active ones are interrupted. The batch shares it with its clones.
     deadline: Arc<Mutex<Option<Instant>>>,
     surroundings: Surroundings,
     admission: Arc<Admission>,
@@ -153,7 +153,7 @@ impl<'a> Batch<'a> {
         Batch { varied, ..self }
     }
 
-    /// Sets the time after which no run starts, and at which simulations are abandoned.
+    /// Sets the time after which no run starts, and at which active ones are interrupted.
     pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
         *lock(&self.deadline) = deadline;
     }
@@ -328,7 +328,8 @@ impl<'a> Batch<'a> {
         self.require_unchanged_files(scenario, run)
     }
 
-    /// Calls `work`, and kills the simulations that it starts in `directory` once they are overdue.
+    /// Calls `work`, and interrupts the runs that it starts in `directory` at the batch's deadline. A simulation also ends once
+    /// it is overdue.
     fn supervise<T>(
         &self,
         scenario: &Scenario,
@@ -343,11 +344,15 @@ impl<'a> Batch<'a> {
         let result = std::thread::scope(|scope| {
             let (_running, ended) = mpsc::channel::<()>();
             scope.spawn(move || {
-                while is_simulated && ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                    let runs = lock(&active.runs);
-                    let overdue =
-                        runs.iter().filter(|(own, _)| own.starts_with(path) && (is_overdue() || self.is_late()));
-                    overdue.for_each(|(_, run)| _ = run.interrupt());
+                let mut interrupted = BTreeSet::new();
+                while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    for (own, run) in lock(&active.runs).iter().filter(|(own, _)| own.starts_with(path)) {
+                        let must_end = self.is_late() || (is_simulated && is_overdue());
+                        // A second interruption would keep a real cluster from cleaning up.
+                        if must_end && (is_simulated || interrupted.insert(own.clone())) {
+                            run.interrupt();
+                        }
+                    }
                 }
             });
             // A sandbox dies with the thread that started it, so this thread waits for it.

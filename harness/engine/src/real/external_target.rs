@@ -35,6 +35,7 @@ pub(super) struct ExternalTarget {
     /// Whether the client has a `delete` operation.
     deletes: bool,
     workloads: Vec<WorkloadScope>,
+    runs_commands: bool,
     /// Whether the scenario adds patterns that make a run invalid.
     has_added_patterns: bool,
     /// Whether a mark or a trigger waits for a log line.
@@ -56,6 +57,7 @@ impl ExternalTarget {
         let has_templates =
             scenario.workload.parts().iter().any(|part| part.runs_commands() && part.kind() == "templates");
         ExternalTarget {
+            runs_commands: scenario.workload.runs_commands(),
             has_added_patterns: !scenario.log_patterns.add.is_empty(),
             awaits_lines: has_log_trigger || !scenario.log_patterns.marks.is_empty(),
             sdk_seed: has_templates.then(|| Seed(scenario.seed.unwrap_or_default()).derive("antithesis")),
@@ -82,7 +84,8 @@ impl ExternalTarget {
     }
 
     fn placement<'a>(&self, hosts: HostAddresses<'a>, node: usize, data: &'a Path) -> NodePlacement<'a> {
-        NodePlacement { hosts, node, data, is_root: !duress_view::has_ordinary_user(&self.names[node]) }
+        let is_root = !duress_view::has_ordinary_user(&self.names[node]);
+        NodePlacement { hosts, node, data, is_root, runs_commands: self.runs_commands }
     }
 
     /// The arguments for an internal subcommand, with the target's name and a configuration.

@@ -62,6 +62,7 @@ pub(super) fn assemble(engine: &Engine, scenario: &Scenario, directory: &Path) -
         ready_timeout: scenario.target.facts().ready,
         settle: scenario.target.facts().settle,
         redelivery: redelivery(scenario),
+        expiry: crate::assemble::time_to_expiry(scenario),
         write_tracker: crate::assemble::write_tracker(scenario),
         sabotage: sabotage(),
         online_checker: None,

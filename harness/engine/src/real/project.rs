@@ -1,8 +1,9 @@
 //! The scenarios for ordinary tests: those of a Compose project, which may have none, and a single command.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use duress_checker_api::text;
 use duress_compose_file::shell_words;
 use duress_core::history::TypedFact;
 use duress_core::history::commands::UnrepeatableTests;
@@ -175,12 +176,13 @@ fn faults(
 /// scenario to run them only after healing, and returns the reason.
 ///
 /// # Errors
-/// If they fail, or the project does not start.
+/// If they fail, the project does not start, or all of that takes longer than the `time_limit`.
 pub fn try_tests(
     engine: &Engine,
     backend: &str,
     out: &Path,
     scenario: &mut Scenario,
+    time_limit: Option<Duration>,
 ) -> Result<Option<UnrepeatableTests>, Failure> {
     // The seed is fixed, so that all shards of a hunt come to the same result.
     let (name, time) = (format!("{}-trial", scenario.name), Duration::from_secs(1));
@@ -188,7 +190,15 @@ pub fn try_tests(
     schedule_tests(&mut trial, "trial")?;
     let batch = Batch::new(engine, preflight::backend(engine, backend)?, out, Some(1), Keep::Failures);
     batch.validate(&trial)?;
+    batch.set_deadline(time_limit.and_then(|limit| Instant::now().checked_add(limit)));
     let run = batch.launch(&trial, &trial.name, None, &|| false);
+    if let Some(limit) = time_limit.filter(|limit| run.elapsed >= *limit) {
+        return Err(Failure::Usage(format!(
+            "the project's start and a few executions of its tests took more than {}, so a hunt would not get far; select \
+             fewer tests, or raise --time-limit",
+            text::span(limit)
+        )));
+    }
     let results = run.outcome?;
     if let Some((_, finding)) = UnrepeatableTests::all(results.events()).pop() {
         schedule_tests(scenario, "healed")?;

@@ -16,7 +16,7 @@ use crate::program_sim::{self, RECORD_FILE};
 use crate::{Failure, files};
 
 /// The backend that starts the programs natively.
-const NATIVE: &str = "local";
+pub(crate) const NATIVE: &str = "local";
 /// The number of simulated runs without faults that must fail. A flaky test fails under only some schedules.
 const SIMULATED_CONTROLS: u64 = 3;
 

@@ -30,20 +30,17 @@ pub struct Situation {
 impl Situation {
     /// The situation that a run has reached. A fault that met no call or request shows that only at its end.
     pub fn of(events: &[Event]) -> Situation {
-        let (mut situation, mut idle) = (Situation::default(), BTreeSet::new());
+        let mut situation = Situation::default();
         for event in events {
             match &event.kind {
                 EventKind::Evidence(one) if one.proven && one.stage == Stage::Start => {
                     _ = situation.faults.insert(one.fault)
                 }
-                EventKind::Evidence(one) if !one.proven && one.measured.contains_key("idle") => {
-                    _ = idle.insert(one.fault)
-                }
                 EventKind::Fact(fact) if fact.what == TRIGGERS_FAULT => situation.triggers.extend(fact.value.as_u64()),
                 _ => {}
             }
         }
-        situation.faults.retain(|fault| !idle.contains(fault));
+        situation.faults = &situation.faults - &idle_faults(events);
         situation
     }
 
@@ -66,6 +63,15 @@ impl Situation {
         let scheduled = self.faults.difference(&run.faults).filter(|number| u32::try_from(**number).is_ok());
         scheduled.chain(self.triggers.difference(&run.triggers)).copied().collect()
     }
+}
+
+/// The faults of a run that met none of the target's calls or connections.
+pub(crate) fn idle_faults(events: &[Event]) -> BTreeSet<u64> {
+    let idle = |event: &Event| match &event.kind {
+        EventKind::Evidence(one) if !one.proven && one.measured.contains_key("idle") => Some(one.fault),
+        _ => None,
+    };
+    events.iter().filter_map(idle).collect()
 }
 
 /// The counts of the runs near a repro, with the program that has the bug.

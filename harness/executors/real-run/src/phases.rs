@@ -287,6 +287,7 @@ impl Driver<'_> {
                 let reads = async {
                     let (clients, generator, config) = (&self.clients, &self.generator, &self.plan.config);
                     let late = wait_for_redelivery(self.plan, &self.cluster, is_simulated(self.backend)).await;
+                    let late = late.max(Instant::now() + self.plan.expiry.unwrap_or_default());
                     let is_current = read_back(&self.lifecycle, self.began, late, clients, generator, config).await;
                     if let Some(commands) = &self.commands {
                         tasks::boxed(commands.repeat_fallible_drivers(config.recovery)).await;

@@ -49,6 +49,8 @@ pub struct RunPlan {
     pub settle: Duration,
     /// Present if the workload submits jobs, which a queue may deliver again after a fault.
     pub redelivery: Option<Redelivery>,
+    /// The time for which the final reads wait for leases to expire, if the workload has any.
+    pub expiry: Option<Duration>,
     /// Chooses the final reads to repeat. Without it, none is repeated.
     pub write_tracker: Option<TrackerFactory>,
     /// Fault kinds that are recorded but not injected, to test that such a run fails verification.

@@ -35,6 +35,8 @@ impl OutageCause {
 
 const FENCE: &str = "fence";
 const HALT: &str = "halt";
+/// The delay of a repair doubles this often while a node crashes at each start. Every start of a program is expensive.
+const MAX_DOUBLINGS: u32 = 3;
 
 /// The decision on a fencing request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,11 +79,13 @@ pub(super) struct Unscheduled {
     count: u64,
     /// For each node, the number and kind of the fault that keeps it down.
     outage: Vec<Option<(u64, &'static str)>>,
+    /// For each node, the number of repairs in a row after which it has crashed again.
+    failed_repairs: Vec<u32>,
 }
 
 impl Unscheduled {
     pub(super) fn new(nodes: usize) -> Unscheduled {
-        Unscheduled { count: 0, outage: vec![None; nodes] }
+        Unscheduled { count: 0, outage: vec![None; nodes], failed_repairs: vec![0; nodes] }
     }
 
     /// Allocates a fault number.
@@ -113,6 +117,9 @@ impl FaultScheduler {
             OutageCause::Halt(..) => !self.active_faults.is_empty(),
             OutageCause::Exit(..) => false,
         };
+        let has_crashed_again = matches!(cause, OutageCause::Exit(..)) && self.unscheduled.is_down(node);
+        let failed_repairs = if has_crashed_again { self.unscheduled.failed_repairs[node] + 1 } else { 0 };
+        self.unscheduled.failed_repairs[node] = failed_repairs.min(MAX_DOUBLINGS);
         let mut commands = self.end_outage(node, excused, "the node exited again".into());
         let (fault, kind) = (self.unscheduled.next(), cause.kind());
         self.unscheduled.outage[node] = Some((fault, kind));
@@ -140,7 +147,8 @@ impl FaultScheduler {
         if !self.is_member(node) {
             commands.extend(self.end_absent_outages());
         } else if self.active_faults.is_empty() {
-            let at = now.saturating_add(u64::try_from(REPAIR_DELAY.as_nanos()).unwrap_or(u64::MAX));
+            let delay = REPAIR_DELAY * 2_u32.pow(self.unscheduled.failed_repairs[node]);
+            let at = now.saturating_add(u64::try_from(delay.as_nanos()).unwrap_or(u64::MAX));
             commands.push(FaultCommand::Wait { at, timer: FaultTimer::Repair });
         }
         commands

@@ -137,7 +137,7 @@ impl ProgramAdapter for Compose {
             post_start: service.post_start.clone(),
             has_stop_signal: service.stop_signal.is_some(),
             readiness: readiness(&layout, placement.node),
-            health_required: launch.health_required,
+            is_health_awaited: launch.health_required || placement.runs_commands,
             within: options.duration("within"),
             zone: names::zone(&layout, &hosts, placement.node),
             monitor: to_json(monitor)?,

@@ -1,7 +1,8 @@
-//! Checks that no key disappears before its lease ends.
+//! Checks that no key disappears before its lease ends, and that none stays for good.
 //!
 //! A server starts a time to live no earlier than the client sent its request. So an acknowledged grant or renewal
 //! guarantees the key until its invocation plus the time to live, and a read that ends before then must find the key.
+//! A change of the leader may restart every lease, so a key is overdue only long after the last fault and the last update.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,11 +10,10 @@ use std::time::Duration;
 use duress_checker_api::{
     AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, examine_workload, operation, text,
 };
-use duress_core::history::{Moment, Operation, Outcome, Time};
+use duress_core::history::{Moment, Operation, Outcome, Phase, Time};
 
-use super::{ATTACH, GRANT, LEASE_MS, RENEW};
+use super::{ATTACH, GRANT, LEASE_MS, MAX_LATENESS, NAME, RENEW};
 
-const NAME: &str = "lease";
 /// Servers round their times, usually to milliseconds.
 const TOLERANCE: Duration = Duration::from_millis(10);
 
@@ -90,6 +90,27 @@ fn search(operations: &[Operation]) -> Result<Findings, usize> {
     Ok(findings)
 }
 
+/// The last reads of the keys that were still there, although their leases had ended [`MAX_LATENESS`] before.
+fn overdue_reads(run: &Run<'_>) -> Vec<usize> {
+    let lease = run.operations.iter().find_map(|operation| operation.op.value.get(LEASE_MS)?.as_u64());
+    let Some((lease, last_update)) = lease.zip(run.phase_start(Phase::Final)) else { return Vec::new() };
+    let deadline = Duration::from_nanos(last_update.0) + Duration::from_millis(lease) + MAX_LATENESS;
+    let mut overdue = BTreeMap::new();
+    for (index, operation) in run.confirmed().filter(|(_, operation)| operation.op.f.is_read()) {
+        if time(operation.invoked) >= Some(deadline) && !operation::observed_value(operation).is_nil() {
+            overdue.insert(operation.op.key_text(), index);
+        } else {
+            overdue.remove(&operation.op.key_text());
+        }
+    }
+    overdue.into_values().collect()
+}
+
+/// Servers store the end of a lease as a time of day, so a clock that goes back postpones it.
+fn has_clock_fault(run: &Run<'_>) -> bool {
+    run.faults.iter().any(|fault| fault.kind.starts_with("clock"))
+}
+
 fn explain(run: &Run<'_>, expiry: &EarlyExpiry) -> Vec<String> {
     let [cause, read] = expiry.operations.map(|index| &run.operations[index]);
     let at = |moment: Moment| Time(time(moment).unwrap_or_default().as_nanos() as u64);
@@ -106,6 +127,7 @@ fn explain(run: &Run<'_>, expiry: &EarlyExpiry) -> Vec<String> {
 
 fn report(run: &Run<'_>, Findings { leases, extended, reads, early }: Findings) -> Examination {
     let inconclusive = |summary| Examination::unknown(NAME, Class::Inconclusive, summary);
+    let overdue = overdue_reads(run);
     let mut report = match early.first() {
         // A read of the wrong key, or a time to live in the wrong unit, would look the same.
         _ if reads.1 == 0 => inconclusive("No read found the key of a lease. Check the client's `grant` and `read`."),
@@ -116,12 +138,27 @@ fn report(run: &Run<'_>, Findings { leases, extended, reads, early }: Findings) 
             report.explanation = explain(run, first);
             report
         }
+        None if !overdue.is_empty() && !has_clock_fault(run) => {
+            let first = run.operations[overdue[0]].op.key_text().map_or("the key", |key| key);
+            let summary = format!(
+                "{} never expired. A read found {first} {} after the end of the last lease.",
+                text::count(overdue.len(), "key"),
+                text::span(MAX_LATENESS)
+            );
+            let mut report = Examination::invalid(NAME, summary).with_kind(AnomalyKind::named("no_expiry"));
+            report.core = vec![overdue[0]];
+            report
+        }
         None if extended == 0 => inconclusive(
             "No key outlived the grant of its lease, so no renewal was tested. Check the client's `renew`, or raise \
              `duration`.",
         ),
         None => Examination::valid(NAME, format!("None of {} expired early.", text::count(leases, "lease"))),
     };
+    if !overdue.is_empty() && has_clock_fault(run) {
+        report
+            .add_caveat(format!("A clock fault may explain why {} never expired.", text::count(overdue.len(), "key")));
+    }
     report.cover("reads within a lease checked", reads.0, reads.0);
     report.set_metric("expired_early", early.len() as f64);
     report.set_metric("extended", extended as f64);
@@ -134,7 +171,7 @@ impl Checker for LeaseChecker {
     }
 
     fn about(&self) -> &'static str {
-        "no key disappears before its lease ends: grant, renew, read"
+        "each key lasts as long as its lease, and then expires: grant, renew, read"
     }
 
     fn reads(&self) -> Reads {

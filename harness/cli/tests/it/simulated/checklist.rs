@@ -77,3 +77,19 @@ fn a_scenario_without_rounds_has_its_experiments_in_several_runs() {
     let output = here.text(&format!("{HUNT} --backend sim --runs 1"), 0);
     assert!(output.contains("Checklist: 4 of 4 experiments done in 2 runs"), "{output}");
 }
+
+#[requires("x86_64", "userns", "ptrace")]
+#[test]
+fn a_kind_of_fault_that_meets_no_traffic_rules_out_valid() {
+    let here = cluster("none", json!({"faults": {"kinds": ["kill", "reset"], "kill": ["one"]}}));
+    let output = here.text(&format!("{HUNT} --backend sim --runs 1"), 2).replace("\n ", "");
+    assert!(output.contains("Met no calls or traffic: reset on"), "{output}");
+    assert!(output.contains("no experiment with reset met any of the target's calls or traffic"), "{output}");
+}
+
+#[requires("x86_64", "userns", "ptrace")]
+#[test]
+fn a_hunt_announces_its_end() {
+    let output = cluster("none", json!({})).text(&format!("{HUNT} --backend sim --runs 1 --time-limit 30s"), 0);
+    assert!(output.contains("Ends within 165s, plus at most 120s for each finding"), "{output}");
+}

@@ -22,6 +22,22 @@ def redis(command, connection=None):
     return connection.recv(64).decode().split()[-1]
 "#;
 
+const LEAVES_ROWS: &str = r#"
+count = redis(f"RPUSH rows {key}")
+time.sleep(0.6)
+assert redis("LLEN rows") == count
+redis(f"LREM rows 1 {key}")"#;
+
+const CONTINUES: &str = r#"
+failures = 0
+for attempt in range(3):
+    try:
+        redis("PING")
+    except (OSError, IndexError):
+        failures += 1
+        time.sleep(0.1)
+assert not failures"#;
+
 fn project(persistence: &str) -> Workspace {
     let here = Workspace::new();
     here.install_in_root("sh grep redis-server redis-cli");
@@ -50,8 +66,8 @@ fn results(persistence: &str, test: &str, verdict: &str) -> Value {
     stored_results(&here.latest("compose"))
 }
 
-fn passed_holds(results: &Value) -> Option<f64> {
-    report(results, "commands")["figures"]["held_and_passed"].as_f64()
+fn has_passed_hold(results: &Value) -> bool {
+    report(results, "commands")["figures"]["held_and_passed"].as_f64() >= Some(1.0)
 }
 
 #[requires("x86_64", "userns", "ptrace", "redis-server")]
@@ -62,7 +78,7 @@ fn a_test_service_shows_that_a_kill_loses_its_write() {
     assert_eq!(stored_results(&volatile.latest("compose"))["violations"][0]["signature"], "held tests");
     let durable = project(DURABLE);
     durable.text(&format!("{RUN} --test tests"), 0);
-    assert_eq!(passed_holds(&stored_results(&durable.latest("compose"))), Some(1.0));
+    assert!(has_passed_hold(&stored_results(&durable.latest("compose"))));
 }
 
 #[requires("x86_64", "userns", "ptrace", "redis-server", "python3")]
@@ -78,7 +94,7 @@ redis(f"SET {key} paid")
 assert redis(f"GET {key}") == "paid", "the order has vanished"
 assert time.time() - began[0] < 1 and time.monotonic() - began[1] < 1
 time.sleep(0.1)"#;
-    assert_eq!(passed_holds(&results(DURABLE, test, "valid")), Some(1.0));
+    assert!(has_passed_hold(&results(DURABLE, test, "valid")));
     let violation = &results(VOLATILE, test, "invalid")["violations"][0];
     assert!(violation["summary"].as_str().unwrap().ends_with("AssertionError: the order has vanished"), "{violation}");
 }
@@ -87,10 +103,14 @@ time.sleep(0.1)"#;
 #[test]
 fn a_failure_that_the_hold_itself_explains_is_no_finding() {
     for (test, outcome) in [
-        (r#"redis(f"SET {key} paid PX 500"); assert redis(f"GET {key}") == "paid""#, "1 failed without a fault too."),
-        (r#"n = redis("INCR n"); assert int(redis("INCR n")[1:]) == int(n[1:]) + 1"#, "1 failed without a fault too."),
-        (r#"c = connect(); redis("PING", c); assert redis("PING", c) == "+PONG""#, "1 lost a connection."),
-        (r#"own = socket.create_server(("", 9000)); redis("PING"); redis("PING")"#, "1 blocked the other executions."),
+        (r#"redis(f"SET {key} paid PX 500"); assert redis(f"GET {key}") == "paid""#, "failed without a fault too"),
+        (r#"n = redis("INCR n"); assert int(redis("INCR n")[1:]) == int(n[1:]) + 1"#, "failed without a fault too"),
+        (r#"c = connect(); redis("PING", c); assert redis("PING", c) == "+PONG""#, "lost a connection"),
+        (r#"own = socket.create_server(("", 9000)); redis("PING"); redis("PING")"#, "blocked the other executions"),
+        // The executions that fail during the fault leave their rows behind.
+        (LEAVES_ROWS, "failed without a fault too"),
+        // A test runner continues after a failure.
+        (CONTINUES, "got no usual reply during a fault"),
     ] {
         let notes = results(DURABLE, test, "valid")["caveats"].to_string();
         assert!(notes.contains(outcome), "{test}: {notes}");

@@ -1,10 +1,10 @@
 //! A program that overwrites the simulator's state causes no finding.
 
 use duress_testkit::requires;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::failures::store;
-use crate::support::{Workspace, finish, printed};
+use crate::support::{Workspace, finish, printed, root};
 
 /// Returns the JSON output of a command, and whether an isolated run has replaced another.
 fn simulate(workspace: &Workspace, line: &str, defect: &str, code: i32) -> (Value, bool) {
@@ -62,4 +62,30 @@ fn a_hunt_confirms_its_first_seed_and_its_violations() {
     let journal = workspace.read("duress-runs/store-hunt/latest/runs.jsonl");
     let first: Value = serde_json::from_str(journal.lines().next().unwrap()).unwrap();
     assert!(first["outcome"]["simulation"]["blocks"].is_object(), "the first seed must be harmless");
+}
+
+/// Only the first runs of a hunt stop at every `open`, so a later one differs most from an isolated run.
+#[requires("x86_64", "userns", "ptrace", "fuse", "/usr/lib/postgresql/*/bin/initdb")]
+#[test]
+fn a_long_run_with_many_faults_has_the_same_hash_in_isolation() {
+    let workspace = Workspace::new();
+    let mut scenario: Value =
+        serde_yaml::from_str(&std::fs::read_to_string(root().join("benchmarks/stacks/postgres.yaml")).unwrap())
+            .unwrap();
+    let mut faults = Vec::new();
+    for (index, kind) in ["power-loss", "kill", "pause", "power-loss", "shutdown", "kill"].repeat(2).iter().enumerate()
+    {
+        faults.push(json!({"at": format!("{}ms", 500 + index * 1500), "duration": "200ms", *kind: "n1"}));
+    }
+    scenario["faults"] = faults.into();
+    workspace.write("postgres.yaml", &serde_yaml::to_string(&scenario).unwrap());
+    let last_hash = |options: &str| {
+        let hunt = "hunt postgres.yaml --backend sim --duration 20s --rate 10 --jobs 1 --time-limit 1h --no-report";
+        let output = workspace.text(&format!("{hunt} {options}"), 0);
+        assert!(output.contains("ran twice with the same trace hash"), "{output}");
+        let journal = workspace.read("duress-runs/postgres-hunt/latest/runs.jsonl");
+        let last: Value = serde_json::from_str(journal.lines().last().unwrap()).unwrap();
+        last["outcome"]["simulation"]["trace_hash"].as_str().unwrap().to_owned()
+    };
+    assert_eq!(last_hash("--seed 1 --runs 3"), last_hash("--seed 3 --runs 1"));
 }

@@ -10,6 +10,7 @@ mod container_limits;
 mod containers;
 mod coverage;
 mod crashes;
+mod current_runtimes;
 mod debugging;
 mod direct_disk_calls;
 mod disks;

@@ -112,3 +112,15 @@ fn waiting_for_a_message_does_not_change_the_messages() {
     assert!(inspected["direct_messages"].as_u64().unwrap() > 1_000, "{inspected:#}");
     assert_eq!(inspected["message_hash"], uninspected["message_hash"]);
 }
+
+#[requires("userns", "/usr/bin/python3")]
+#[test]
+fn a_partition_of_a_port_without_traffic_is_not_verified() {
+    for (port, is_verified) in [(7000, true), (7070, false)] {
+        let workspace = Workspace::new();
+        let fault = format!("{{at: 500ms, duration: 2s, partition: {{links: [[n1, n2]], port: {port}}}}}");
+        simulate_streams(&workspace, "streams", 1, &format!("\nduration: 3s\nfaults: [{fault}]\n"));
+        let results = workspace.read("duress-runs/s/latest/results.json");
+        assert_eq!(results.contains("the target sent nothing through port"), !is_verified, "{results}");
+    }
+}

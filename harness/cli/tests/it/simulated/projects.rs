@@ -185,17 +185,6 @@ fn a_new_address_reaches_dns_and_published_ports_but_not_a_cache() {
 
 #[requires("userns", "redis-server")]
 #[test]
-fn a_hunt_interrupts_a_migration() {
-    let migrate = "r get version | grep 1 && exit; r setnx table 1 | grep 1; echo created; sleep 0.2; r set version 1";
-    let waits = json!({"depends_on": {"migrate": {"condition": "service_completed_successfully"}}});
-    let workspace = project(&[("migrate", migrate, after_db()), ("tests", "r ping", waits)]);
-    let hunt = "hunt . --backend sim --test tests --seed 1 --search guided --runs 40 --duration 3s --shrink 1s --set limits.recovery=2s";
-    let output = workspace.json(hunt, 1);
-    assert!(output["findings"][0]["summary"].as_str().unwrap().contains("migrate1"), "{output}");
-}
-
-#[requires("userns", "redis-server")]
-#[test]
 fn a_mount_is_whole_after_a_kill_in_the_first_start() {
     let keys = json!({"volumes": ["./code:/code"], "healthcheck": {"test": "grep 2 /code/second"}});
     let workspace = project(&[("web", "grep 1 /code/first; grep 2 /code/second; exec sleep 999", keys)]);
@@ -272,4 +261,50 @@ fn an_audit_whose_output_stays_the_same_gets_few_attempts_and_all_of_its_time() 
     };
     assert!(attempts("r get seeded | grep 1 || { echo missing; exit 1; }") <= 8);
     assert!(attempts("r get seeded | grep 1 || { r incr missing; exit 1; }") >= 20);
+}
+
+const SHORT_HUNT: &str = "hunt . --backend sim --test tests --seed 1 --runs 1 --jobs 1 --faults kill --duration 3s \
+                          --shrink 0s --confirm 0 --no-report --set limits.recovery=3s";
+
+/// Redis keeps its data through a kill.
+fn durable_project(others: &[(&str, &str, Value)]) -> Workspace {
+    let workspace = project(others);
+    let serve = "/serve --dir /tmp --appendonly yes --appendfsync always";
+    let keys = json!({"services": {"main-db": {"command": serve, "volumes": ["data:/tmp"]}}, "volumes": {"data": {}}});
+    workspace.write("compose.override.yaml", &serde_yaml::to_string(&keys).unwrap());
+    workspace
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server")]
+#[test]
+fn the_checklist_interrupts_a_first_start() {
+    let steps = "for step in 1 2 3 4; do r incr steps; done; r set ready 1";
+    for (reset, code) in [("", 1), ("r del steps;", 0)] {
+        let migrate = format!("r exists ready | grep 1 || {{ {reset} {steps}; }}");
+        let waits =
+            json!({"depends_on": {"migrate": {"condition": "service_completed_successfully"}}, "profiles": ["test"]});
+        let workspace =
+            durable_project(&[("migrate", &migrate, after_db()), ("tests", "r get steps | grep -x 4", waits)]);
+        let hunt = workspace.json(SHORT_HUNT, code);
+        let experiments = &hunt["real"]["checklist"]["kill during the first start"];
+        assert_eq!(experiments["dependent services"], true, "{hunt:#}");
+    }
+}
+
+#[requires("x86_64", "userns", "ptrace", "redis-server")]
+#[test]
+fn the_checklist_kills_a_worker_between_an_effect_and_its_acknowledgement() {
+    let test = "read job </proc/sys/kernel/random/uuid; r rpush jobs $job; sleep 0.1; r get $job | grep -x 1";
+    for (effect, code) in [("incr $job", 1), ("set $job 1", 0)] {
+        let take = "job=$(r lindex active 0); [ $job ] || job=$(r blmove jobs active left right 1)";
+        let worker = format!("while :; do {take}; [ $job ] || continue; r {effect}; r lrem active 1 $job; done");
+        let restarts = json!({"depends_on": ["main-db"], "restart": "always"});
+        let workspace = durable_project(&[("worker", &worker, restarts), ("tests", test, in_profile())]);
+        let hunt = workspace.json(SHORT_HUNT, code);
+        if code == 0 {
+            assert_eq!(hunt["real"]["checklist"]["kill during a job"], json!({"worker": true}));
+        } else {
+            assert_eq!(hunt["findings"][0]["signature"], "held tests", "{hunt:#}");
+        }
+    }
 }

@@ -27,6 +27,20 @@ fn losing_every_update_is_one_finding_whatever_the_checkers() {
     check_behaviour("at-most-once", Behaviour::Lose, "add");
 }
 
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn an_update_must_work_through_as_many_nodes_as_before() {
+    check_behaviour("set", Behaviour::RefusePartly, "add");
+}
+
+#[requires("x86_64", "userns", "ptrace", "python3")]
+#[test]
+fn a_run_waits_out_redeliveries_and_leases() {
+    check_behaviour("job-queue", Behaviour::DeliverLate, "add");
+    check_behaviour("at-most-once", Behaviour::RepeatLate, "add");
+    check_behaviour("lease", Behaviour::NeverExpire, "grant");
+}
+
 /// When it cannot connect, the driver writes to a descriptor 3 that it has not opened.
 #[requires("x86_64", "userns", "ptrace", "python3")]
 #[test]

@@ -79,11 +79,23 @@ fn only_a_program_with_threads_is_preempted() {
 fn a_test_that_never_passes_is_not_called_flaky() {
     let workspace = flaky();
     for (case, signature) in [("fails", "failure"), ("sleeps", "timeout")] {
-        let results = hunt(&workspace, "--shrink 0s --confirm 0", case, 1);
+        let results = hunt(&workspace, "--shrink 0s --confirm 0 --set workload.within=2s", case, 1);
         let finding = &results["findings"][0];
         assert_eq!(finding["signature"], signature, "{finding:#}");
         assert_eq!(finding["flaky"], false, "{finding:#}");
     }
+    let output = workspace.text("hunt --jobs 1 --no-report --shrink 0s --confirm 0 -- ./flaky fails", 1);
+    assert!(output.contains("This is an ordinary failing test"), "{output}");
+}
+
+/// A simulated run begins on the first second of 2030.
+#[requires("userns")]
+#[test]
+fn a_test_that_passes_only_without_the_simulator_is_no_finding() {
+    let workspace = Workspace::new();
+    workspace.write("test.sh", "[ $(date -u +%Y%m%d%H%M) != 203001010000 ]");
+    let results = workspace.json(&format!("{HUNT} --shrink 0s --confirm 0 -- sh test.sh"), 2);
+    assert!(results.to_string().contains("The test passes without the simulator"), "{results:#}");
 }
 
 #[requires("userns")]

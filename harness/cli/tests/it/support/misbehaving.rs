@@ -24,6 +24,8 @@ pub(crate) enum Behaviour {
     /// Refuses one kind of operation for good.
     Refuse,
     Hang,
+    /// Two of three nodes refuse it for good.
+    RefusePartly,
     /// Refuses it until half of the recovery limit has passed.
     RecoverLate,
     /// Needs several recovery limits to carry the updates out.
@@ -33,6 +35,12 @@ pub(crate) enum Behaviour {
     /// Acknowledges updates, and drops them.
     Lose,
     Repeat,
+    /// Runs some jobs only long after the recovery limit, as a queue does after its visibility timeout.
+    DeliverLate,
+    /// Runs them at once, and again then.
+    RepeatLate,
+    /// Keeps the keys of leases for good.
+    NeverExpire,
     ExitCleanly,
     /// Exits once with an error status.
     Exit,
@@ -88,7 +96,12 @@ impl Draw {
         let mut faults = Vec::new();
         for (topic, at) in [("first fault", 1_800), ("second fault", 2_600)] {
             let kind = *decide(topic).pick(&[None, Some("kill"), Some("pause"), Some("shutdown")]).unwrap();
-            let kind = if behaviour == IgnoreSignals && faults.is_empty() { Some("shutdown") } else { kind };
+            let kind = match behaviour {
+                IgnoreSignals if faults.is_empty() => Some("shutdown"),
+                // Only a fault gives a queue a reason to deliver a job again.
+                DeliverLate | RepeatLate if faults.is_empty() => Some("kill"),
+                _ => kind,
+            };
             faults.extend(kind.map(|kind| json!({"at": format!("{at}ms"), "duration": "250ms", kind: "n1"})));
         }
         Draw {
@@ -102,18 +115,34 @@ impl Draw {
         }
     }
 
+    /// Whether the run gives missing jobs two minutes.
+    fn awaits_redelivery(&self) -> bool {
+        matches!(self.workload.name, "job-queue" | "at-most-once") && !self.faults.is_empty()
+    }
+
+    fn takes_minutes(&self) -> bool {
+        match self.behaviour {
+            RepeatLate | NeverExpire => true,
+            DrainTooSlowly | Lose => self.awaits_redelivery(),
+            _ => false,
+        }
+    }
+
     fn expected(&self) -> Expected {
         match (self.behaviour, self.workload.name) {
-            (Healthy | RecoverLate | DrainSlowly, _) => Expected::Valid,
+            (Healthy | RecoverLate | DrainSlowly | DeliverLate, _) => Expected::Valid,
             // Only the user knows whether a definite refusal of a custom operation is an answer.
             (Refuse, "custom") if self.uses_resp && self.operation == "add" => Expected::Excused("refused every"),
             (Refuse, "commands") => Expected::Violation,
-            (Refuse | Hang, _) | (Lose, "at-most-once") => Expected::Outage,
+            (Refuse | RefusePartly | Hang, _) | (Lose, "at-most-once") => Expected::Outage,
+            (DrainTooSlowly, _) if self.awaits_redelivery() => Expected::Valid,
             (DrainTooSlowly, _) => Expected::Draining,
             (Repeat, "job-queue") => Expected::Excused("the guarantee allows"),
             (ExitCleanly, _) if self.restart == Some("always") => Expected::Excused("was restarted"),
             (IgnoreSignals, _) => Expected::Excused("was killed"),
-            (Lose | Repeat | ExitCleanly | Exit | Assert | CrashLoop, _) => Expected::Violation,
+            (Lose | Repeat | RepeatLate | NeverExpire | ExitCleanly | Exit | Assert | CrashLoop, _) => {
+                Expected::Violation
+            }
             (NeverStart, _) => Expected::SetupMistake,
         }
     }
@@ -122,11 +151,15 @@ impl Draw {
         let mode = match self.behaviour {
             Healthy => "healthy",
             Refuse | RecoverLate => "refuse",
+            RefusePartly => "refuse-partly",
             Hang => "hang",
             DrainSlowly => "drain-slowly",
             DrainTooSlowly => "drain-too-slowly",
             Lose => "lose",
             Repeat => "repeat",
+            DeliverLate => "deliver-late",
+            RepeatLate => "repeat-late",
+            NeverExpire => "never-expire",
             ExitCleanly => "exit-cleanly",
             Exit => "exit",
             Assert => "assert",
@@ -140,8 +173,8 @@ impl Draw {
         let mut scenario = json!({
             "target": {
                 "kind": "exec",
-                "nodes": 1,
-                "command": ["python3", "-SB", server, name, mode, self.operation, from, until],
+                "nodes": if self.behaviour == RefusePartly { 3 } else { 1 },
+                "command": ["python3", "-SB", server, name, mode, self.operation, from, until, "{address}", "{n1}"],
                 "port": 8000,
                 "ready": {"tcp": 8000, "within": "5s"},
                 "stop": {"within": "100ms"},
@@ -204,7 +237,11 @@ fn compare(draw: &Draw, seed: u64, backend: &str) -> Result<(), String> {
 pub(crate) fn check_draws(backend: &str, seeds: Range<u64>) {
     let mut wrong = Vec::new();
     for seed in oracle_seeds(seeds) {
-        if let Err(difference) = compare(&Draw::new(seed), seed, backend) {
+        let draw = Draw::new(seed);
+        if backend != "sim" && draw.takes_minutes() {
+            continue;
+        }
+        if let Err(difference) = compare(&draw, seed, backend) {
             println!("{difference}");
             wrong.push(seed);
         }

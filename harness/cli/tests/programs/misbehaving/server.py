@@ -1,9 +1,9 @@
 """A durable server that speaks HTTP and RESP on port 8000, and misbehaves on request.
 
-Usage: server.py WORKLOAD BEHAVIOUR OPERATION FROM UNTIL
+Usage: server.py WORKLOAD BEHAVIOUR OPERATION FROM UNTIL OWN_ADDRESS FIRST_ADDRESS
 
 The behaviour lasts from FROM until UNTIL, in seconds since the first start. A request is `POST /NAME/KEY` with its value
-as JSON, or the command `OP NAME KEY VALUE`.
+as JSON, or the command `OP NAME KEY VALUE`. The first node has the data, and any others pass their requests on to it.
 """
 import _signal
 import _socket
@@ -17,12 +17,16 @@ from objects import Declined
 from textbook import Textbook
 
 WORKLOAD, BEHAVIOUR, OPERATION = sys.argv[1:4]
-FROM, UNTIL = map(float, sys.argv[4:])
+FROM, UNTIL = map(float, sys.argv[4:6])
+OWN_ADDRESS, FIRST_ADDRESS = sys.argv[6:]
+IS_RELAY = OWN_ADDRESS != FIRST_ADDRESS
 READS = ("read", "contains", "poll", "echo")
 # The seconds that each element of a list takes to become visible.
 WORK = {"drain-slowly": 0.1, "drain-too-slowly": 1}
+# The seconds after which a queue delivers a job again.
+REDELIVERY_TIME = 10
 
-objects, lock, subscribers, dropped = Textbook(WORKLOAD), _thread.allocate_lock(), [], []
+objects, lock, subscribers, dropped, late = Textbook(WORKLOAD), _thread.allocate_lock(), [], [], []
 
 
 class Refused(Exception):
@@ -38,6 +42,14 @@ def apply(now, name, key, value):
         # A list that only lacks its end could be the first of several pages, so one later element stays.
         if name != "add" or len(dropped) != 10:
             return None
+    while late and late[0][0] <= now:
+        objects.append(*late.pop(0)[1:])
+    if is_affected and BEHAVIOUR in ("deliver-late", "repeat-late") and now < FROM + 0.3:
+        late.append((now + REDELIVERY_TIME, key, value))
+        if BEHAVIOUR == "deliver-late":
+            return None
+    if BEHAVIOUR == "never-expire" and name == "read" and FROM < objects.expiries.get(key, 0):
+        return 1
     result = getattr(objects, name)(key, value)
     if is_affected and BEHAVIOUR == "repeat":
         getattr(objects, "append" if name == "add" else name)(key, value)
@@ -46,15 +58,32 @@ def apply(now, name, key, value):
 
 def admit(name):
     if name == OPERATION and FROM <= time.time() - origin < UNTIL:
-        if BEHAVIOUR == "refuse":
+        if BEHAVIOUR == "refuse" or (BEHAVIOUR == "refuse-partly" and IS_RELAY):
             raise Refused
         if BEHAVIOUR == "hang":
             time.sleep(86400)
 
 
+def relay(name, key, value):
+    connection = _socket.socket()
+    connection.connect((FIRST_ADDRESS, 8000))
+    body = value if isinstance(value, str) else value.decode()
+    connection.sendall(f"POST /{name}/{key} HTTP/1.1\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+    connection.shutdown(_socket.SHUT_WR)
+    with open(connection.detach(), "rb") as stream:
+        head, _, reply = stream.read().partition(b"\r\n\r\n")
+    if b" 409 " in head:
+        raise Declined
+    if not reply:
+        raise ConnectionError
+    return json.dumps(json.loads(reply)["value"])
+
+
 def perform(name, key, value):
     """Returns the result as JSON."""
     admit(name)
+    if IS_RELAY:
+        return relay(name, key, value)
     with lock:
         entry, known = [time.time() - origin, name, key, json.loads(value or "null")], len(objects.changes)
         result = json.dumps(apply(*entry))

@@ -105,8 +105,7 @@ impl Disk for MountedDisk {
     }
 
     fn watch_outside_files(&self) -> Result<(), Error> {
-        self.disk.watch_outside_files();
-        Ok(())
+        self.disk.watch_outside_files().map_err(Error::failed)
     }
 
     fn outside_state(&self) -> Result<Vec<String>, Error> {

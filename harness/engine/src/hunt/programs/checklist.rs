@@ -31,7 +31,8 @@ impl ProgramExecutor<'_> {
             let count = max_count.min(fitting(&left, self.slots_per_run(control)));
             let seed = control.seed.0.wrapping_add(results.len() as u64);
             let began = Instant::now();
-            let Some((mut run, done)) = self.run_once(&left[..count], seed, control) else { break };
+            let Some(mut run) = self.run_once(&left[..count], seed, control) else { break };
+            let done = &run.checklist.done;
             debug!(seed, count, done = done.len(), "ran experiments of the checklist");
             left.retain(|experiment| !done.contains(&experiment.name));
             if !done.is_empty() {
@@ -42,7 +43,7 @@ impl ProgramExecutor<'_> {
                 attempts += 1;
             }
             let obstacle = (attempts == MAX_ATTEMPTS && !control.is_overdue()).then(|| obstacle(&left[0].name, &run));
-            run.checklist = ChecklistRun { done, elapsed: began.elapsed(), obstacle };
+            run.checklist = ChecklistRun { elapsed: began.elapsed(), obstacle, ..run.checklist };
             let rules_out_valid = run.is_aborted || run.verdict() == (Verdict::Unknown, Some(Class::Unavailable));
             results.push(run);
             // A cluster that has never started would not do so for fewer experiments either.
@@ -73,37 +74,35 @@ impl ProgramExecutor<'_> {
         }
     }
 
-    /// Returns the run, and the experiments that it has completed.
-    fn run_once(
-        &self,
-        experiments: &[Experiment],
-        seed: u64,
-        control: &Control<'_>,
-    ) -> Option<(RunResult, Vec<ExperimentName>)> {
+    /// Returns the run, with the experiments that it has completed.
+    fn run_once(&self, experiments: &[Experiment], seed: u64, control: &Control<'_>) -> Option<RunResult> {
         let traffic = lock(&self.experience).traffic.clone();
         let has_traffic = traffic.is_some();
         let script = self.checklist.script(experiments, Seed(seed), &traffic.unwrap_or_default());
         let (time, round) = self.lengths(experiments.iter().map(Experiment::slots).sum());
         let origin = Origin::Derived(Arc::new(Recipe::new(seed, time, script.concat()).in_rounds(round).unvaried()));
         let scenario = self.scenario(&origin);
-        let run = self.run(origin, control)?;
+        let mut run = self.run(origin, control)?;
         // A script that is no valid scenario has been replaced by the seed's own faults.
         let kind = |timed: &TimedFault| timed.fault.kind();
         let has_script = schedule(&scenario).iter().map(kind).eq(script.iter().flatten().map(kind));
         let has_verdict = run.verdict().0 != Verdict::Unknown;
         let outcome = self.trials().recorded(Purpose::Search, &scenario, 0).filter(|_| has_script && has_verdict);
-        let Some(outcome) = outcome else { return Some((run, Vec::new())) };
+        let Some(outcome) = outcome else { return Some(run) };
         let is_injected = |timed: &TimedFault| outcome.injections.iter().any(|one| one.event.fault == timed.number);
         // A start may be over before the next of its kills.
         let is_optional = |timed: &TimedFault| timed.when.as_ref().and_then(Trigger::awaited).is_some();
-        let mut done = Vec::new();
         for (experiment, faults) in experiments.iter().zip(&script) {
             let has_faults = faults.iter().all(|timed| is_injected(timed) || is_optional(timed));
-            if has_faults && (has_traffic || !experiment.needs_traffic()) {
-                done.push(experiment.name.clone());
+            if !has_faults || (experiment.needs_traffic() && !has_traffic) {
+                continue;
+            }
+            run.checklist.done.push(experiment.name.clone());
+            if faults.iter().any(|timed| outcome.idle_faults.contains(&timed.number)) {
+                run.checklist.idle.push(experiment.name.clone());
             }
         }
-        Some((run, done))
+        Some(run)
     }
 
     /// The length of a run with this many slots, and of its rounds if it can have some.

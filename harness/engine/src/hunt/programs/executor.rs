@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::{Duration, Instant};
 
-use duress_checker_api::Class;
+use duress_checker_api::{Class, Verdict};
 use duress_deploy_api::{Backend, FaultFamily};
 use duress_fault::Kind;
 use duress_hunt::checklist::{Checklist, Experiment};
@@ -50,6 +50,8 @@ pub(in crate::hunt) struct ProgramExecutor<'a> {
     rejection_warning: Once,
     /// The run that was abandoned while determinism was checked. It would only be abandoned again.
     abandoned: OnceLock<TrialKey>,
+    /// The verdict on a single test without the simulator.
+    pub(super) native_verdict: OnceLock<Verdict>,
     /// Present if the hunt has a directory of regressions.
     pub(super) repros: Option<ReproStore>,
     /// The failing runs that stand for regressions whose own runs have passed.
@@ -103,6 +105,7 @@ impl<'a> ProgramExecutor<'a> {
             experience,
             rejection_warning: Once::new(),
             abandoned: OnceLock::new(),
+            native_verdict: OnceLock::new(),
             repros: None,
             failing_neighbours: Mutex::default(),
         })
@@ -173,7 +176,10 @@ impl<'a> ProgramExecutor<'a> {
             control.attempt,
             (&wanted, &|| control.is_overdue() || control.is_needless() || is_runaway()),
             &|outcome| {
-                control.report_violations(&outcome.failed);
+                // The simulator may yet be to blame for the failure of a single test.
+                if !scenario.workload.runs_single_test() {
+                    control.report_violations(&outcome.failed);
+                }
                 let mut experience = lock(&self.experience);
                 experience.add_failovers(&outcome.features.failovers);
                 if experience.traffic.is_none() {
@@ -205,7 +211,7 @@ impl<'a> ProgramExecutor<'a> {
             control.report_violations(&run.failed);
             run
         };
-        result.take().map(recheck).or_else(|| match () {
+        result.take().map(|run| self.blame_simulator(recheck(run))).or_else(|| match () {
             () if !started.get() || control.is_cancelled() => None,
             () if is_runaway() => {
                 lock(&self.experience).add_abandoned(began.elapsed());
@@ -361,7 +367,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
         if let Some(folder) = &self.request.options.regressions {
             self.repros = Some(ReproStore::open(folder, &seeds::name(&self.swarm.written, self.request))?);
         }
-        Ok(self.recorded())
+        Ok(self.recorded().into_iter().map(|run| self.blame_simulator(run)).collect())
     }
 
     fn check_determinism(&self, seed: u64, is_overdue: &(dyn Fn() -> bool + Sync)) -> Option<Divergence> {
@@ -380,8 +386,12 @@ impl HuntExecutor for ProgramExecutor<'_> {
         Some(Divergence { seed, event, first, second })
     }
 
+    fn set_deadline(&self, deadline: Option<Instant>) {
+        self.opened().1.batch.set_deadline(deadline);
+    }
+
     fn investigate(&self, example: &Example) -> Option<Investigation> {
-        self.opened().1.batch.set_deadline(Instant::now().checked_add(self.max_overtime().finding));
+        self.set_deadline(Instant::now().checked_add(self.max_overtime().finding));
         Some((self.finding(example, true)?, None))
     }
 

@@ -1,6 +1,6 @@
 //! The part of a run's results that a hunt journals.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use super::features::RunFeatures;
 use super::pin::{Injection, injections, pinned, schedule};
 use crate::check::failed_checks;
 use crate::program_sim::{BlockCoverage, SimulationRecord};
-use crate::replay::{Rate, Reproduction, Situation};
+use crate::replay::{Rate, Reproduction, Situation, idle_faults};
 
 /// A run is starved if fewer than one in this many operations succeed.
 const STARVED_RATIO: u64 = 4;
@@ -61,6 +61,9 @@ pub(super) struct RunOutcome {
     /// The faults that took effect, and the triggers that fired. The journals of earlier releases have no record of them.
     #[serde(default)]
     pub(super) situation: Option<Situation>,
+    /// The faults that met none of the target's calls or connections.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) idle_faults: BTreeSet<u64>,
     /// The events of a simulated run that has failed or is a regression.
     #[serde(skip)]
     pub(super) events: Option<Arc<RunEvents>>,
@@ -90,6 +93,7 @@ impl RunOutcome {
             has_unmet: !decision.unmet.is_empty(),
             injections: injections(events),
             situation: Some(Situation::of(events)),
+            idle_faults: idle_faults(events),
             excused_exits: excused_exits::count(events),
             operations,
             ..RunOutcome::default()

@@ -1,6 +1,6 @@
 //! The wall-clock bounds on the phases of a hunt of processes.
 //!
-//! A simulation is killed at its bound. A real cluster ends with its scenario, so its bound only keeps others from starting.
+//! A simulation is killed at its bound. A real cluster is interrupted, and then removed.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::hunt::Overtime;
 
 /// The limit on the time for making a simulated repro robust and for measuring its rate.
 pub(super) const MAX_HARDENING: Duration = Duration::from_secs(60);
-/// The allowance for a simulated rerun of a finding, and for the start and the checks of a real cluster.
+/// The allowance for a simulated rerun of a finding, and for the deployment and the checks of a real cluster.
 const RUN_ALLOWANCE: Duration = Duration::from_secs(60);
 /// Beside those of `--confirm`, a finding has runs that reduce its variables and measure its window.
 const FURTHER_RERUNS: u32 = 2;
@@ -36,7 +36,7 @@ impl ProgramExecutor<'_> {
             let finding = shrinking.saturating_add(RUN_ALLOWANCE.saturating_mul(reruns));
             return Overtime { search: GRACE + MAX_REPETITION, finding };
         }
-        let run = scenario.time + scenario.limits.recovery + RUN_ALLOWANCE;
+        let run = scenario.target.facts().ready + scenario.time + scenario.limits.recovery + RUN_ALLOWANCE;
         // The first seed and its run as written start even after the limit.
         Overtime { search: run * 2, finding: shrink.saturating_add(run.saturating_mul(reruns)) }
     }

@@ -255,8 +255,10 @@ impl Commands {
                 continue;
             }
             let is_retried = match record.status {
-                // The service may be exiting, to be restarted.
-                CommandStatus::Unfinished => own.step == Step::Health,
+                // The service may be exiting, to be restarted. After a fault in the start-up, it may have only just begun.
+                CommandStatus::Unfinished => {
+                    own.step == Step::Health || (own.kind == CommandKind::First && self.cluster.was_disturbed())
+                }
                 _ => true,
             };
             if is_last || !is_retried {

@@ -16,6 +16,7 @@ use std::time::Duration;
 use duress_core::history::Stage;
 use duress_deploy_api::links::{BurstResult, BurstSpec, Link, LinkCounters, LinkProbe, Links, ProbeConnection, Rule};
 use duress_fault::{Effect, LinkFault, ResolvedFault};
+use tokio::time::Instant;
 
 use super::{FaultFindings, InjectedFault, Nemesis, blocking};
 use crate::RunError;
@@ -33,6 +34,8 @@ pub(super) const EXTRA_WAITS: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(100), Duration::from_millis(500), Duration::from_secs(2)];
 /// The maximum number of links tested with bursts or connections. Larger sets are sampled evenly.
 const MAX_SAMPLED_LINKS: usize = 24;
+/// A fault of one port is idle if that port has no traffic for this long.
+const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
 
 impl Nemesis {
     pub(super) async fn inject_link_fault(
@@ -185,6 +188,14 @@ impl Nemesis {
         let affected = self.affected_frames(resolved).await?.saturating_sub(active.affected_before);
         findings.metrics.insert(format!("frames_{verb}").into(), affected as f64);
         findings.confirmed.push(format!("{affected} frames {verb}"));
+        if let Some(port) = resolved.port {
+            // The probes use the port themselves, so only the later frames show that the target does.
+            let (since, by_probes) = *active.probed.get_or_init(|| (Instant::now(), affected));
+            let affects_all = matches!(fault, LinkFault::Cut | LinkFault::Delay { .. });
+            if affects_all && affected == by_probes && since.elapsed() >= MIN_IDLE_TIME {
+                findings.record_idle(format!("the target sent nothing through port {port}; check `links` and `port`"));
+            }
+        }
         Ok(findings)
     }
 

@@ -20,7 +20,7 @@ mod throttle;
 use std::collections::{HashMap, VecDeque};
 use std::future::ready;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use duress_core::history::fault_names::standard_description;
@@ -32,6 +32,7 @@ use duress_scheduler::{ClusterSnapshot, FaultCommand, FaultFindings, FaultSchedu
 use smol_str::SmolStr;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
@@ -95,6 +96,8 @@ struct InjectedFault {
     number: u64,
     resolved: ResolvedFault,
     affected_before: u64,
+    /// For a fault of one port, the time at which its probes ended, and the frame count then.
+    probed: OnceLock<(Instant, u64)>,
 }
 
 impl Nemesis {
@@ -368,7 +371,7 @@ impl Nemesis {
         state: &mut FaultState,
     ) -> Result<(), RunError> {
         let affected_before = self.affected_frames(self.isolation(&resolved).as_ref().unwrap_or(&resolved)).await?;
-        let active = Arc::new(InjectedFault { number, resolved, affected_before });
+        let active = Arc::new(InjectedFault { number, resolved, affected_before, probed: OnceLock::new() });
         state.faults.insert(number, active.clone());
         state.current = number;
         let resolved = &active.resolved;

@@ -38,8 +38,8 @@ pub(crate) struct ReadinessWatch {
     /// Whether the service overrides the stop signal of its image.
     pub(crate) has_stop_signal: bool,
     pub(crate) readiness: Readiness,
-    /// Whether another service waits for this one to be healthy.
-    pub(crate) health_required: bool,
+    /// Whether another service waits for this one to be healthy, or tests do, as after `docker compose up --wait`.
+    pub(crate) is_health_awaited: bool,
     /// The value of `target.within`.
     pub(crate) within: Duration,
     /// `None` if the service needs the port of DNS itself.
@@ -110,7 +110,7 @@ impl ReadinessWatch {
         mut control: &UnixStream,
         log: &mut File,
     ) -> io::Result<Vec<u16>> {
-        let is_awaited = self.health_required && !Marker::Ready.is_set(&self.node);
+        let is_awaited = self.is_health_awaited && !Marker::Ready.is_set(&self.node);
         if !is_awaited || !self.check_like_docker(context, check, control)? {
             self.retry(log, health::QUICK_INTERVAL, || health::check(context, check))?;
         }
@@ -124,7 +124,7 @@ impl ReadinessWatch {
         }
     }
 
-    /// Runs the check at Docker's times, which decide when other services start. Returns whether it has passed before
+    /// Runs the check at Docker's times, which decide when other services and tests start. Returns whether it has passed before
     /// Docker would call the service unhealthy.
     fn check_like_docker(&self, context: &Context, check: &Healthcheck, mut control: &UnixStream) -> io::Result<bool> {
         let (began, mut failures) = (Instant::now(), 0);

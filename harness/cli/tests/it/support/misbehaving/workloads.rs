@@ -21,9 +21,14 @@ pub(super) struct Workload {
 
 const OUTAGES: &[Behaviour] = &[Refuse, Hang, RecoverLate];
 const STORES: &[Behaviour] = &[Refuse, Hang, RecoverLate, Lose];
-const COUNTS: &[Behaviour] = &[Refuse, Hang, RecoverLate, Lose, Repeat];
-const SETS: &[Behaviour] = &[Refuse, Hang, RecoverLate, Lose, DrainSlowly, DrainTooSlowly];
-const JOBS: &[Behaviour] = &[Refuse, Hang, RecoverLate, Lose, DrainSlowly, DrainTooSlowly, Repeat];
+const COUNTS: &[Behaviour] = &[Refuse, Hang, RecoverLate, RefusePartly, Lose, Repeat];
+const SETS: &[Behaviour] = &[Refuse, Hang, RecoverLate, RefusePartly, Lose, DrainSlowly, DrainTooSlowly];
+const REQUESTS: &[Behaviour] = &[Refuse, Hang, RecoverLate, RefusePartly, Lose, DrainSlowly, DrainTooSlowly, Repeat];
+const JOBS: &[Behaviour] =
+    &[Refuse, Hang, RecoverLate, RefusePartly, Lose, DrainSlowly, DrainTooSlowly, Repeat, DeliverLate];
+const SINGLE_JOBS: &[Behaviour] =
+    &[Refuse, Hang, RecoverLate, Lose, DrainSlowly, DrainTooSlowly, Repeat, DeliverLate, RepeatLate];
+const LEASES: &[Behaviour] = &[Refuse, Hang, RecoverLate, NeverExpire];
 const LIST: &[&str] = &["add", "read"];
 const LOCK: &[&str] = &["acquire", "renew", "release"];
 
@@ -49,8 +54,8 @@ pub(super) static WORKLOADS: &[Workload] = &[
     both("set", "rate: 40", LIST, SETS),
     both("broadcast", "rate: 80", LIST, SETS),
     both("job-queue", "rate: 40", LIST, JOBS),
-    both("at-most-once", "kind: job-queue, guarantee: at-most-once, rate: 40", LIST, JOBS),
-    both("idempotency", "rate: 50, repeats: 30%", LIST, JOBS),
+    both("at-most-once", "kind: job-queue, guarantee: at-most-once, rate: 40", LIST, SINGLE_JOBS),
+    both("idempotency", "rate: 50, repeats: 30%", LIST, REQUESTS),
     both("set-removes", "rate: 40, keys: 1", &["add", "remove", "contains"], OUTAGES),
     both("counter", "rate: 40, keys: 1", &["increment", "read"], COUNTS),
     both("pn-counter", "rate: 40", LIST, OUTAGES),
@@ -62,7 +67,7 @@ pub(super) static WORKLOADS: &[Workload] = &[
     both("echo", "rate: 40", &["echo"], OUTAGES),
     both("lock", "lease: 400ms, hold: 300ms", LOCK, OUTAGES),
     both("plain-lock", "kind: lock, fencing: false, lease: 400ms, hold: 300ms", LOCK, OUTAGES),
-    both("lease", "lease: 400ms", &["grant", "renew", "read"], OUTAGES),
+    both("lease", "lease: 400ms", &["grant", "renew", "read"], LEASES),
     both("custom", "rate: 40, operations: {add: {value: '{unique}'}, read: {final: true}}", LIST, STORES),
     only_http(both("multi-register", "rate: 40", &["txn"], OUTAGES)),
     only_http(both("rw-register", "rate: 40", &["txn"], OUTAGES)),

@@ -153,7 +153,7 @@ impl DiskSubsystem {
                         device,
                         slow: Duration::ZERO,
                         delays: Vec::new(),
-                        outside: OutsideFiles::new(device),
+                        outside: OutsideFiles::new(device).map_err(Error::failed)?,
                     },
                 );
                 Ok(serde_json::Value::Null)

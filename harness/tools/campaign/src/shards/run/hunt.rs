@@ -53,7 +53,9 @@ impl<'a> HuntShard<'a> {
         // Without --runs, the blocks are not parts of one sequence.
         request.preceding = request.options.seeds.map_or(0, |_| seeds.start - scenario.seed.unwrap_or_default());
         let options = &mut request.options;
-        (options.seeds, options.regressions) = (options.seeds.map(|_| length), None);
+        options.seeds = options.seeds.map(|_| length);
+        // One shard runs the regressions for all.
+        options.regressions.take_if(|_| file.shard().index() > 1);
         // Only runs of processes leave files. Resuming reopens the latest hunt in a directory, so each shard has its own.
         options.out = options.out.take().filter(|_| request.backend.is_some()).map(|out| out.join(file.shard().name()));
         Ok(HuntShard { scenario: Scenario { seed: Some(seeds.start), ..scenario.clone() }, request, file })

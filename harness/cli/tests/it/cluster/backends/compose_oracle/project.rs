@@ -164,16 +164,25 @@ impl Project {
         let port = 20_000 + number % 1000 * 10;
         let healthy = Some("service_healthy");
         let condition = pick(seed, "condition", &[None, Some("service_started"), healthy, healthy]);
-        let health = (condition == healthy).then_some(Health::draw(seed, supports_start_interval));
+        let job = chance(seed, "job", 0.4).then_some(if chance(seed, "job fails", 0.1) { 42 } else { 0 });
+        let second = Service::draw(seed, "web-api", port + 4, None);
+        // `up --wait` fails if it sees a container exit.
+        let only_tests_wait = condition != healthy && job.is_none() && second.crashes == 0;
+        let health = (condition == healthy || only_tests_wait).then_some(Health::draw(seed, supports_start_interval));
         Project {
             name: format!("p{number}"),
             port,
-            job: chance(seed, "job", 0.4).then_some(if chance(seed, "job fails", 0.1) { 42 } else { 0 }),
-            servers: [Service::draw(seed, "db", port + 1, health), Service::draw(seed, "web-api", port + 4, None)],
+            job,
+            servers: [Service::draw(seed, "db", port + 1, health), second],
             condition,
             victim: pick(seed, "victim", &[0, 1]),
             exit_status: pick(seed, "exit", &[0, 3]),
         }
+    }
+
+    /// Whether the first server has a health check for which no service waits, but only `up --wait`.
+    pub(super) fn has_unawaited_check(&self) -> bool {
+        self.servers[0].health.is_some() && self.condition != Some("service_healthy")
     }
 
     /// Whether all dependencies can be met.

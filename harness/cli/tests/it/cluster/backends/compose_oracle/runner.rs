@@ -87,7 +87,8 @@ impl Runner {
 
     pub(super) fn run_compose(&self, project: &Project, steps: &[&Step]) -> Observation {
         let workspace = self.check_out(project, steps, "probe");
-        let (code, output) = self.compose(&workspace, "up --detach");
+        let (code, output) =
+            self.compose(&workspace, if project.has_unawaited_check() { "up --wait" } else { "up --detach" });
         let mut observation = Observation { output, ..Observation::default() };
         if code == Some(0) {
             let victim = &project.servers[project.victim];

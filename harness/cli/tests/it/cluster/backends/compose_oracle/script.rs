@@ -28,6 +28,9 @@ pub(super) fn steps(project: &Project) -> Vec<Step> {
     let [first, second] = &project.servers;
     let (victim, survivor) = if project.victim == 0 { (first, second) } else { (second, first) };
     let mut script = Script { project, phase: "started", steps: Vec::new() };
+    if project.has_unawaited_check() {
+        script.query(&format!("happened {} healthy {}", first.name, first.replicas));
+    }
     script.await_replicas(first, first.replicas);
     script.await_replicas(second, second.replicas);
     script.gateway();
@@ -105,7 +108,7 @@ impl Script<'_> {
         if self.project.job.is_some() {
             self.query(&format!("after exit {JOB} 0 starts {}", first.name));
         }
-        if first.health.is_some() {
+        if first.health.is_some() && !self.project.has_unawaited_check() {
             self.query(&format!("after healthy {} {} starts {}", first.name, first.replicas - 1, second.name));
         } else if self.project.condition.is_some() && self.project.job.is_some() {
             // Two processes that are started in order can still run in any order, so this uses the job before both.
