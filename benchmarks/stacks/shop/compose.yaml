@@ -52,6 +52,12 @@ services:
     volumes: [".:/app:ro"]
     depends_on:
       db: {condition: service_healthy}
+  tests:
+    <<: *common
+    command: python3 -m unittest
+    volumes: [".:/app:ro"]
+    profiles: [test]
+    depends_on: [proxy]
 networks:
   default:
     ipam: {config: [{subnet: 172.28.0.0/24}]}
