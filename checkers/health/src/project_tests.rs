@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings, Table, text};
 use duress_core::history::commands::{CommandRecord, CommandStatus, HeldTest, HoldOutcome};
-use duress_core::history::{Time, TypedFact};
+use duress_core::history::{Event, Time, TypedFact};
 
 use crate::commands::NAME;
 
@@ -151,20 +151,31 @@ fn failed_hold(holds: &[HeldTest], records: &[(Time, CommandRecord)]) -> Option<
     Some(Failure { signature: format!("held {}", record.name), summary, time: *ended })
 }
 
+fn predicate(outcome: HoldOutcome) -> &'static str {
+    match outcome {
+        HoldOutcome::Passed => "passed",
+        HoldOutcome::Failed => "failed",
+        HoldOutcome::LostConnection => "lost a connection",
+        HoldOutcome::SawFault => "got no usual reply during a fault",
+        HoldOutcome::FailsWithoutFault => "failed without a fault too",
+        HoldOutcome::BlocksOthers => "blocked the other executions",
+        _ => "ended early",
+    }
+}
+
+/// One description for each held execution that has shown nothing about the data.
+pub(crate) fn excused_holds(events: &[Event]) -> impl Iterator<Item = String> {
+    let outcomes = HeldTest::all(events).into_iter().map(|(_, hold)| hold.outcome);
+    let excused = outcomes.filter(|outcome| !matches!(outcome, HoldOutcome::Passed | HoldOutcome::Failed));
+    excused.map(|outcome| format!("a held execution of the tests {}", predicate(outcome)))
+}
+
 fn describe_holds(holds: &[HeldTest]) -> String {
     let mut counts = BTreeMap::new();
     for hold in holds {
         *counts.entry(hold.outcome).or_insert(0) += 1;
     }
-    let describe = |(outcome, count): (HoldOutcome, usize)| match outcome {
-        HoldOutcome::Passed => format!("{count} passed"),
-        HoldOutcome::Failed => format!("{count} failed"),
-        HoldOutcome::LostConnection => format!("{count} lost a connection"),
-        HoldOutcome::SawFault => format!("{count} got no usual reply during a fault"),
-        HoldOutcome::FailsWithoutFault => format!("{count} failed without a fault too"),
-        HoldOutcome::BlocksOthers => format!("{count} blocked the other executions"),
-        _ => format!("{count} ended early"),
-    };
+    let describe = |(outcome, count): (HoldOutcome, usize)| format!("{count} {}", predicate(outcome));
     let parts: Vec<String> = counts.into_iter().map(describe).collect();
     format!(
         "Of {} held between two requests, {}.",

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 pub enum RequestCommand {
     /// Starts to follow the program's requests.
     Watch {
-        /// The number of requests after which the program is held, just before it begins another.
+        /// The number of requests after which the program is held: just before it begins another, or before it reads the
+        /// last reply if HTTP keeps that connection alive.
         hold_after: Option<usize>,
     },
     /// Only reads the status, which outlasts the program.
@@ -32,6 +33,10 @@ pub struct Request {
     pub is_read: bool,
     /// A hash of its reply, without the identifiers and times in it. `None` if the program has read no reply.
     pub reply: Option<u64>,
+    /// The number of calls that have sent it.
+    pub sends: u32,
+    /// The number of calls that have opened a connection or looked up a name for it.
+    pub connects: u32,
     /// The time from its start to the first read of its reply.
     pub duration: Duration,
 }

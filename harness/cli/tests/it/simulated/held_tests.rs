@@ -128,3 +128,41 @@ fn a_hunt_shrinks_and_replays_the_loss_that_a_held_test_shows() {
     let replay = here.json(&format!("replay {} --allow-programs", finding["repro"].as_str().unwrap()), 1);
     assert_eq!(replay["still_occurs"], true, "{replay}");
 }
+
+/// Like `requests` and `httpx`, this client replaces a connection that the server has closed.
+const SESSION: &str = r#"
+import http.client, os, select
+session = http.client.HTTPConnection("localhost", 16393, timeout=1)
+def call(method, path, body=None):
+    if session.sock and select.select([session.sock], [], [], 0)[0]:
+        session.close()
+    session.request(method, path, body)
+    return session.getresponse().read()
+path = f"/{os.urandom(8).hex()}"
+call("GET", path)
+call("PUT", path, "paid")
+assert call("GET", path) == b"paid"
+"#;
+
+const WEBDAV: &str = "user root; daemon off; master_process off; pid /pid; events {}
+    http { access_log off; keepalive_timeout 500ms; client_body_temp_path /tmp/body; server { root /tmp; dav_methods PUT; } }";
+
+#[requires("x86_64", "userns", "ptrace", "/usr/sbin/nginx", "python3")]
+#[test]
+fn a_connection_that_http_keeps_alive_excuses_nothing() {
+    for (mount, verdict) in [(json!({"tmpfs": "/tmp"}), "invalid"), (json!({"volumes": ["data:/tmp"]}), "valid")] {
+        let here = Workspace::new();
+        here.install_in_root("nginx");
+        here.shell("mkdir -p root/etc root/var/lib/nginx; echo root:x:0:0::/: >root/etc/passwd; echo root:x:0: >root/etc/group");
+        here.write("root/nginx.conf", WEBDAV);
+        here.save_image(json!({"Cmd": ["nginx", "-e", "stderr", "-c", "/nginx.conf"]}));
+        here.shell("rm -r root");
+        let mut service = mount;
+        service["image"] = "docker-archive:image.tar".into();
+        service["ports"] = json!(["16393:80"]);
+        here.write("compose.yaml", &json!({"services": {"db": service}, "volumes": {"data": {}}}).to_string());
+        here.write("test.py", SESSION);
+        here.text(&format!("{RUN} -- python3 -S test.py"), i32::from(verdict == "invalid"));
+        assert_eq!(has_passed_hold(&stored_results(&here.latest("compose"))), verdict == "valid");
+    }
+}

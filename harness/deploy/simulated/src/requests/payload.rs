@@ -26,6 +26,13 @@ fn first_bytes(cx: &Context, call: &Call) -> Result<Vec<u8>, Errno> {
     cx.read_vec(call.tid, address, length.min(MAX_METHOD_LENGTH) as usize)
 }
 
+/// Whether these first bytes of a reply are HTTP's, from a server that keeps the connection open.
+pub(super) fn is_kept_alive(reply: &[u8]) -> bool {
+    let head = String::from_utf8_lossy(reply).to_ascii_lowercase();
+    let is_final = head.strip_prefix("http/1.1 ").is_some_and(|status| !status.starts_with('1'));
+    is_final && !head.contains("\nconnection: close")
+}
+
 /// The most bytes that a call which receives can take.
 pub(super) fn capacity(call: &Call) -> usize {
     match call.number {

@@ -19,8 +19,8 @@ struct Exchange {
     /// The time of the first read of its reply.
     replied: Option<Nanos>,
     reply: Vec<u8>,
-    /// The number of calls that have sent or connected. A request has more than usual if it includes one that has failed.
-    calls: u32,
+    sends: u32,
+    connects: u32,
     may_write: bool,
 }
 
@@ -28,7 +28,9 @@ impl Exchange {
     fn summary(&self) -> Request {
         Request {
             is_read: !self.may_write,
-            reply: self.replied.map(|_| payload::hash_reply(&self.reply).wrapping_add(self.calls.into())),
+            reply: self.replied.map(|_| payload::hash_reply(&self.reply)),
+            sends: self.sends,
+            connects: self.connects,
             duration: Duration::from_nanos(self.replied.map_or(0, |replied| replied - self.began)),
         }
     }
@@ -50,8 +52,12 @@ pub(super) struct Program {
     awaiting: BTreeSet<FileId>,
     /// The connections on which it has not sent yet.
     unused: BTreeSet<FileId>,
-    /// The connections from before the hold that have not delivered a reply since.
+    /// The connections from before the hold on which no later request has got a reply.
     unproven: BTreeSet<FileId>,
+    /// Those of them on which it has sent since the hold.
+    reused: BTreeSet<FileId>,
+    /// The connections that HTTP keeps alive. They have no state, so a client replaces one that has closed while idle.
+    stateless: BTreeSet<FileId>,
 }
 
 impl Program {
@@ -87,17 +93,31 @@ impl Program {
         self.status.is_held
     }
 
-    fn receive(&mut self, cx: &Context, call: &Call, file: FileId, socket: Socket) {
-        let has_data = cx.kernel().file(file).unread() > 0 && !socket.is_datagram;
-        if let Some(latest) = self.latest.as_mut().filter(|_| has_data) {
-            if self.awaiting.remove(&file) {
-                self.unproven.remove(&file);
-                latest.replied = Some(cx.now());
-            }
-            let room = (MAX_REPLY - latest.reply.len()).min(payload::capacity(call));
-            latest.reply.extend(cx.kernel().input(file).flatten().take(room));
+    /// Follows a call that receives, or holds the program before it.
+    fn receive(&mut self, cx: &mut Context, call: &Call, file: FileId, socket: Socket) {
+        let unread: Vec<u8> = cx.kernel().input(file).flatten().take(MAX_REPLY).copied().collect();
+        if unread.is_empty() || socket.is_datagram {
+            let is_needed = self.awaiting.contains(&file) || !self.stateless.contains(&file);
+            self.status.has_lost_connection |= !socket.is_open && is_needed && self.unproven.contains(&file);
+            return;
         }
-        self.status.has_lost_connection |= !socket.is_open && self.unproven.contains(&file);
+        if self.awaiting.contains(&file) && payload::is_kept_alive(&unread) {
+            self.stateless.insert(file);
+            // The server will close the connection during the hold. Clients check for that before they begin the next
+            // request, so a hold at its first call would be too late.
+            if self.allowance == Some(0) {
+                return self.hold(cx);
+            }
+        }
+        let Some(latest) = &mut self.latest else { return };
+        if self.awaiting.remove(&file) {
+            latest.replied = Some(cx.now());
+        }
+        if self.reused.contains(&file) {
+            self.unproven.remove(&file);
+        }
+        let room = (MAX_REPLY - latest.reply.len()).min(payload::capacity(call));
+        latest.reply.extend(unread.iter().take(room));
     }
 
     /// Follows a call that sends or connects, or holds the program before it.
@@ -106,6 +126,7 @@ impl Program {
             // A new socket may have the ID of a closed one.
             self.awaiting.remove(&file);
             self.unproven.remove(&file);
+            self.stateless.remove(&file);
         }
         if !self.awaits_reply(cx) {
             if self.allowance == Some(0) {
@@ -114,11 +135,12 @@ impl Program {
             self.begin_request(cx.now());
         }
         let Some(latest) = &mut self.latest else { return };
-        latest.calls += 1;
         if socket.is_datagram {
+            latest.connects += 1;
             return;
         }
         if call.number == libc::SYS_connect {
+            latest.connects += 1;
             self.unused.insert(file);
             self.status.unused_connections += 1;
             return;
@@ -127,6 +149,8 @@ impl Program {
             self.status.unused_connections -= 1;
         }
         self.status.has_lost_connection |= !socket.is_open && self.unproven.contains(&file);
+        self.reused.insert(file);
+        latest.sends += 1;
         // Further calls send the rest of the same request.
         if self.awaiting.insert(file) {
             latest.may_write |= !payload::is_read(cx, call);
@@ -146,7 +170,9 @@ impl Program {
             return;
         }
         self.held_since = cx.now();
-        self.unproven = self.connections(cx);
+        // One that has closed during an earlier hold is still to be noticed.
+        self.unproven.extend(self.connections(cx));
+        self.reused.clear();
         self.unused.clear();
         self.status.unused_connections = 0;
         for pid in self.processes(cx) {

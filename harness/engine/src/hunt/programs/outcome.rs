@@ -94,7 +94,7 @@ impl RunOutcome {
             injections: injections(events),
             situation: Some(Situation::of(events)),
             idle_faults: idle_faults(events),
-            excused_exits: excused_exits::count(events),
+            excused_exits: excused_exits::count_for_hunt(events),
             operations,
             ..RunOutcome::default()
         }

@@ -44,8 +44,16 @@ pub(super) struct Finished {
 impl Finished {
     /// Whether the tests can have noticed a fault, given the `usual` form of their requests.
     pub(super) fn has_seen_fault(&self, usual: &[Request]) -> bool {
-        let reply = |requests: &[Request]| requests.get(self.request).and_then(|request| request.reply);
-        self.is_exposed && reply(&self.status.requests).is_none_or(|own| Some(own) != reply(usual))
+        if !self.is_exposed {
+            return false;
+        }
+        let (Some(own), Some(expected)) = (self.status.requests.get(self.request), usual.get(self.request)) else {
+            return true;
+        };
+        // A request without a reply merges with the next one, and so shows only in the number of calls. One that replaces a
+        // closed connection has those of the first request.
+        let is_single = own.sends == expected.sends && [expected.connects, usual[0].connects].contains(&own.connects);
+        own.reply.is_none() || own.reply != expected.reply || !is_single
     }
 }
 
