@@ -252,6 +252,9 @@ fn seeds_that_are_kept_are_tried_first() {
         workspace.write("duress-seeds/paxos-late-answers.txt", "2\n442\n");
         assert_eq!(workspace.json(&format!("{hunt} {options}"), 1)["findings"][0]["seed"], 442);
     }
+    let whole = hunt.replace("--runs 1", "--runs 2 --search random");
+    workspace.json(&format!("{whole} --shard 1/2"), 1);
+    workspace.json(&format!("{whole} --shard 2/2"), 0);
 }
 
 #[test]

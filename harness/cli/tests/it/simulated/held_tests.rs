@@ -117,6 +117,16 @@ fn a_failure_that_the_hold_itself_explains_is_no_finding() {
     }
 }
 
+#[requires("x86_64", "userns", "ptrace", "redis-server", "python3")]
+#[test]
+fn a_request_that_no_hold_suits_does_not_excuse_the_others() {
+    let test = r#"
+redis(f"SET {key} token PX 500"); assert redis(f"GET {key}") == "token"
+redis(f"SET {key} paid"); assert redis(f"GET {key}") == "paid", "the order has vanished""#;
+    let violation = &results(VOLATILE, test, "invalid")["violations"][0];
+    assert!(violation["summary"].as_str().unwrap().ends_with("AssertionError: the order has vanished"), "{violation}");
+}
+
 #[requires("x86_64", "userns", "ptrace", "redis-server")]
 #[test]
 fn a_hunt_shrinks_and_replays_the_loss_that_a_held_test_shows() {
@@ -152,10 +162,10 @@ const WEBDAV: &str = "user root; daemon off; master_process off; pid /pid; event
 fn a_connection_that_http_keeps_alive_excuses_nothing() {
     for (mount, verdict) in [(json!({"tmpfs": "/tmp"}), "invalid"), (json!({"volumes": ["data:/tmp"]}), "valid")] {
         let here = Workspace::new();
-        here.install_in_root("nginx");
+        here.install_in_root("../sbin/nginx");
         here.shell("mkdir -p root/etc root/var/lib/nginx; echo root:x:0:0::/: >root/etc/passwd; echo root:x:0: >root/etc/group");
         here.write("root/nginx.conf", WEBDAV);
-        here.save_image(json!({"Cmd": ["nginx", "-e", "stderr", "-c", "/nginx.conf"]}));
+        here.save_image(json!({"Cmd": ["/usr/sbin/nginx", "-e", "stderr", "-c", "/nginx.conf"]}));
         here.shell("rm -r root");
         let mut service = mount;
         service["image"] = "docker-archive:image.tar".into();

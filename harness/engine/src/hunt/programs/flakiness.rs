@@ -110,7 +110,7 @@ impl ProgramExecutor<'_> {
         let Some(schedules) = self.count_schedules().filter(|one| one.native == Some(Verdict::Valid)) else {
             return run;
         };
-        let undecided = Some(Undecided::new(Class::Inconclusive, &schedules.describe()));
+        let undecided = Some(Undecided::new(Class::Inconclusive, schedules.describe()));
         RunResult { failed: Vec::new(), undecided, is_aborted: true, ..run }
     }
 }

@@ -7,6 +7,7 @@
 mod execution;
 mod timing;
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,8 @@ const RECOVERIES_PER_HOLD: u32 = 2;
 pub(super) struct Holds {
     /// The requests of the latest execution that has passed before the faults. Empty on real processes.
     usual: Vec<Request>,
+    /// The requests at which a hold fails without a fault too.
+    unfit_requests: BTreeSet<usize>,
     round: Option<HeldRound>,
     /// Whether the tests have passed beside held executions.
     is_proven: bool,
@@ -83,7 +86,7 @@ impl Commands {
             return;
         }
         let seed = Seed(self.seed.derive("hold").decide(&[round as u64]).bits());
-        let requests = timing::choose(&self.holds.lock().usual, seed);
+        let requests = timing::choose(&self.holds.lock(), seed);
         let begun_faults = self.cluster.scheduler.begun_faults();
         if !self.hold_before(&requests).await {
             return;
@@ -165,11 +168,16 @@ impl Commands {
         let has_new_address = *self.cluster.addresses.lock() != round.addresses;
         let finished = self.finish_all(round).await;
         let mut outcomes: Vec<HoldOutcome> = finished.iter().map(|one| self.outcome(one, has_new_address)).collect();
-        if outcomes.contains(&HoldOutcome::Failed) && !self.passes_control(control).await {
-            self.holds.lock().unfit += 1;
-            for outcome in outcomes.iter_mut().filter(|outcome| **outcome == HoldOutcome::Failed) {
-                *outcome = HoldOutcome::FailsWithoutFault;
+        if outcomes.contains(&HoldOutcome::Failed) {
+            let failing = self.run_control(control).await;
+            for (one, outcome) in finished.iter().zip(&mut outcomes) {
+                if *outcome == HoldOutcome::Failed && failing.as_ref().is_none_or(|all| all.contains(&one.request)) {
+                    *outcome = HoldOutcome::FailsWithoutFault;
+                }
             }
+            let mut holds = self.holds.lock();
+            holds.unfit += u32::from(failing.is_none());
+            holds.unfit_requests.extend(failing.unwrap_or_default());
         }
         for (one, outcome) in finished.iter().zip(&outcomes) {
             self.record_hold(&one.record, one.request, *outcome);
@@ -202,11 +210,12 @@ impl Commands {
     }
 
     /// Repeats a round's holds without a fault: at the same requests, for as long, and with as many other executions
-    /// meanwhile. Tests fail this if they count all rows, or if a token expires.
-    async fn passes_control(self: &Arc<Self>, control: Control) -> bool {
+    /// meanwhile. Returns the requests at which they fail, as when a test counts all rows or a token expires. `None` if the
+    /// tests are not reliable enough to tell.
+    async fn run_control(self: &Arc<Self>, control: Control) -> Option<BTreeSet<usize>> {
         let release = Instant::now() + control.duration;
         if !self.hold_before(&control.requests).await {
-            return false;
+            return None;
         }
         for moment in control.sent {
             self.send(moment).await;
@@ -216,14 +225,14 @@ impl Commands {
             // Tests that also fail now and then on a healthy cluster prove nothing by one failure.
             if !self.tests_pass().await {
                 self.end_holds(None).await;
-                return false;
+                return None;
             }
         }
         sleep_until(release).await;
-        let Some(round) = self.holds.lock().round.take() else { return false };
+        let round = self.holds.lock().round.take()?;
         let finished = self.finish_all(round).await;
-        let passed = finished.iter().filter(|one| one.record.status == CommandStatus::Succeeded);
-        passed.count() == control.requests.len()
+        let failed = finished.iter().filter(|one| one.record.status != CommandStatus::Succeeded);
+        (finished.len() == control.requests.len()).then(|| failed.map(|one| one.request).collect())
     }
 
     /// Kills an execution after each request that comes before a fault. Those that fail under faults do not clean up either.

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use duress_core::seed::Seed;
-use duress_deploy_api::requests::{Request, RequestCommand};
+use duress_deploy_api::requests::RequestCommand;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::Holds;
 use super::execution::control;
 use crate::commands::Commands;
 
@@ -31,11 +32,12 @@ pub(super) enum Moment {
 }
 
 /// The moments and the requests of a round's held executions. A request is worth a hold if another can check its effect.
-pub(super) fn choose(usual: &[Request], seed: Seed) -> Vec<(Moment, usize)> {
+pub(super) fn choose(Holds { usual, unfit_requests, .. }: &Holds, seed: Seed) -> Vec<(Moment, usize)> {
     let mut candidates: Vec<usize> = (0..usual.len().saturating_sub(1)).collect();
     if candidates.iter().any(|request| !usual[*request].is_read) {
         candidates.retain(|request| !usual[*request].is_read);
     }
+    candidates.retain(|request| !unfit_requests.contains(request));
     let mut chosen = Vec::new();
     for (moment, count) in [(Moment::Before, MAX_PER_MOMENT), (Moment::Across, 1), (Moment::During, MAX_PER_MOMENT)] {
         candidates.sort_by_key(|request| seed.decide(&[moment as u64, *request as u64]).bits());
