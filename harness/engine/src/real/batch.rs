@@ -105,6 +105,8 @@ pub struct Batch<'a> {
     jobs: Option<usize>,
     keep: Keep,
     varied: Varied,
+    /// See [`LaunchOptions::is_control`].
+    is_control: bool,
     /// After this time no run starts, and active ones are interrupted. The batch shares it with its clones.
     deadline: Arc<Mutex<Option<Instant>>>,
     surroundings: Surroundings,
@@ -128,6 +130,7 @@ impl<'a> Batch<'a> {
             jobs,
             keep,
             varied: Varied::None,
+            is_control: false,
             deadline: Arc::default(),
             surroundings: Surroundings::default(),
             admission: Arc::new(Admission::new(jobs.is_none() && backend.name() != SIM)),
@@ -151,6 +154,11 @@ impl<'a> Batch<'a> {
     /// The batch that checks these runs as varied ones.
     pub(crate) fn varying(self, varied: Varied) -> Batch<'a> {
         Batch { varied, ..self }
+    }
+
+    /// The batch whose runs only explain others.
+    pub(crate) fn of_controls(self) -> Batch<'a> {
+        Batch { is_control: true, ..self }
     }
 
     /// Sets the time after which no run starts, and at which active ones are interrupted.
@@ -338,9 +346,8 @@ impl<'a> Batch<'a> {
         work: &dyn Fn(&Launch<'_>) -> T,
     ) -> T {
         let (path, active, is_simulated) = (directory.path(), &self.active, self.is_simulated());
-        let is_varied = self.is_varied(scenario);
-        let options =
-            LaunchOptions { scope: if is_varied { Scope::Varied } else { Scope::AsWritten }, ..LaunchOptions::QUIET };
+        let scope = if self.is_varied(scenario) { Scope::Varied } else { Scope::AsWritten };
+        let options = LaunchOptions { scope, is_control: self.is_control, ..LaunchOptions::QUIET };
         let result = std::thread::scope(|scope| {
             let (_running, ended) = mpsc::channel::<()>();
             scope.spawn(move || {

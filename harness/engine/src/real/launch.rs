@@ -39,6 +39,8 @@ pub struct LaunchOptions<'h> {
     pub scope: Scope,
     /// The inputs that [`execute`] takes from a recorded run, and not from the caller.
     pub surroundings: Option<&'h Surroundings>,
+    /// Whether the run only explains another, and so needs no file that the other has not used.
+    pub is_control: bool,
 }
 
 impl LaunchOptions<'_> {
@@ -50,6 +52,7 @@ impl LaunchOptions<'_> {
         control_socket: None,
         scope: Scope::AsWritten,
         surroundings: None,
+        is_control: false,
     };
 }
 
@@ -146,7 +149,7 @@ impl Launch<'_> {
             return execution;
         }
         let execute = |backend: &dyn Backend, directory: &RunDir, scenario: &Scenario, scope: Scope| {
-            let options = LaunchOptions { scope, ..LaunchOptions::QUIET };
+            let options = LaunchOptions { scope, is_control: true, ..LaunchOptions::QUIET };
             let control = Launch { backend, directory, scenario, options, ..*self };
             let ended = control.run_controller(directory);
             let execution = ended.and_then(|ended| control.examine(ended, Confirmation::Confirmed));
@@ -231,7 +234,7 @@ impl Launch<'_> {
     /// Carries out the run in `directory`, which has the scenario's secrets only meanwhile.
     fn run_controller(&self, directory: &RunDir) -> Result<Ended, Failure> {
         let yaml = self.scenario.to_yaml();
-        if self.backend.name() != SIM {
+        if self.backend.name() != SIM && !self.options.is_control {
             FileRecorder::of(self.engine).add_project()?;
         }
         directory.hand_over(&yaml)?;

@@ -29,7 +29,9 @@ fn the_writable_layer_keeps_exactly_its_synced_changes() {
     ["deleted", "old", "replaced/file", "deep/file"]
         .iter()
         .for_each(|file| workspace.write_program(&format!("root/srv/{file}"), "image\n"));
-    workspace.save_image(json!({"Cmd": ["/start"], "Healthcheck": {"Test": ["CMD", "cat", "/dev/shm/up"]}}));
+    // By the time of Docker's default check, the kernel would have written everything back.
+    let check = json!({"Test": ["CMD", "cat", "/dev/shm/up"], "Interval": 250_000_000});
+    workspace.save_image(json!({"Cmd": ["/start"], "Healthcheck": check}));
     workspace.write("compose.yaml", "services: {app: {image: 'docker-archive:image.tar'}}");
     let run = "{wait: {command: [sleep, '1']}, write: {command: [mkdir, /new], on: app, when: finally}}";
     workspace.write(

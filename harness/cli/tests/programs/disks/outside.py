@@ -11,7 +11,8 @@ journal = os.open("journal", os.O_WRONLY | os.O_CREAT)
 os.chdir(sys.argv[1])
 for name in "keys", "run":
     os.makedirs(name, exist_ok=True)
-latest_key = [f"keys/{key}" for key in sorted(os.listdir("keys"))[-1:]]
+# The power loss may have left the last key empty.
+latest_key = sorted(key.path for key in os.scandir("keys") if key.stat().st_size)[-1:]
 for name in ["appended", "replaced", "reopened", "lock", "run/lock", *latest_key]:
     with contextlib.suppress(FileNotFoundError):
         os.read(os.open(name, os.O_RDONLY), 9)

@@ -87,7 +87,7 @@ impl ProgramExecutor<'_> {
 
     fn run_natively(&self) -> Verdict {
         let Some(backend) = self.engine.backend(NATIVE) else { return Verdict::Unknown };
-        let batch = Batch::new(self.engine, backend, self.opened().0.path(), Some(1), Keep::Failures);
+        let batch = Batch::new(self.engine, backend, self.opened().0.path(), Some(1), Keep::Failures).of_controls();
         let scenario = Scenario { faults: Faults::None, ..self.swarm.written.clone() };
         if let Err(failure) = batch.validate(&scenario) {
             debug!(%failure, "the test cannot run without the simulator");

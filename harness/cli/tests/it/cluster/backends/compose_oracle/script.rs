@@ -29,7 +29,7 @@ pub(super) fn steps(project: &Project) -> Vec<Step> {
     let (victim, survivor) = if project.victim == 0 { (first, second) } else { (second, first) };
     let mut script = Script { project, phase: "started", steps: Vec::new() };
     if project.has_unawaited_check() {
-        script.query(&format!("happened {} healthy {}", first.name, first.replicas));
+        script.query(&format!("count {} healthy", first.name));
     }
     script.await_replicas(first, first.replicas);
     script.await_replicas(second, second.replicas);
