@@ -74,8 +74,8 @@ pub fn models(bytes: &[u8]) {
     let budget = Budget { time: std::time::Duration::from_secs(2), memory_bytes: 16 << 20 };
     let run = Run::imported(&history);
     for model in models::all() {
-        let quick = model.judge(&run, &Settings { budget, ..Settings::default() });
-        let sure = model.judge(&run, &Settings { budget, certify: true, ..Settings::default() });
+        let quick = model.check(&run, &Settings { budget, ..Settings::default() });
+        let sure = model.check(&run, &Settings { budget, certify: true, ..Settings::default() });
         assert_eq!(quick.verdict, sure.verdict, "{}: {} but {}", model.name(), quick.summary, sure.summary);
         assert!(quick.core.iter().all(|at| *at < history.operations.len()), "{}", model.name());
     }

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 /// A kind of anomaly. Kinds are ordered with the most severe first.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
 #[non_exhaustive]
 pub enum AnomalyKind {
     /// A value was read that nothing wrote.
@@ -30,7 +31,7 @@ impl AnomalyKind {
     pub const WRONG_STATE: AnomalyKind = AnomalyKind::named("wrong_state");
 
     /// The [signature](crate::evidence::Violation::signature) of a violation of this kind.
-    pub(crate) fn signature(&self) -> String {
+    pub fn signature(&self) -> String {
         match self {
             AnomalyKind::Unexpected => "unexpected".into(),
             AnomalyKind::Lost => "lost".into(),
@@ -38,6 +39,21 @@ impl AnomalyKind {
             AnomalyKind::Stale => "stale".into(),
             AnomalyKind::Named(name) => name.replace('_', "-"),
         }
+    }
+}
+
+impl From<AnomalyKind> for String {
+    fn from(kind: AnomalyKind) -> String {
+        kind.signature()
+    }
+}
+
+impl From<String> for AnomalyKind {
+    /// The kind with this [signature](AnomalyKind::signature).
+    fn from(signature: String) -> AnomalyKind {
+        let common = [AnomalyKind::Unexpected, AnomalyKind::Lost, AnomalyKind::Duplicated, AnomalyKind::Stale];
+        let found = common.into_iter().find(|kind| kind.signature() == signature);
+        found.unwrap_or_else(|| AnomalyKind::Named(signature.replace('-', "_").into()))
     }
 }
 

@@ -2,13 +2,12 @@
 
 use duress_core::plugin::{Opt, Opts};
 
-use crate::budget::{Budget, Limit};
-use crate::evidence::{Evidence, Examination};
+use crate::budget::Budget;
 use crate::initial::Initial;
 use crate::isolation::Levels;
 use crate::obligation::Obligation;
-use crate::report::{Class, Report};
-use crate::run::{Run, RunView};
+use crate::report::Report;
+use crate::run::Run;
 
 /// Settings shared by all checkers.
 #[derive(Clone, Debug, Default)]
@@ -39,10 +38,12 @@ pub enum Reads {
     All,
     /// The operations, and the events other than invocations and completions. It does not index the events.
     Operations,
-    /// The same without the harness's probes, as in [`examine_workload`](crate::examine_workload).
+    /// The same without the harness's probes, as in [`check_workload`](crate::check_workload).
     Workload,
     /// The same without any operation.
     OtherEvents,
+    /// Anything, but only through [`Run::view`]. Nothing is expanded, so [`Run::operations`] may be empty.
+    Packed,
 }
 
 /// Computes a verdict for a live, stored or imported history.
@@ -54,7 +55,7 @@ pub trait Checker: Send + Sync {
     fn about(&self) -> &'static str;
 
     /// Whether the checker supports this initial state. If not, reported violations may be spurious.
-    fn heeds(&self, initial: &Initial) -> bool {
+    fn supports(&self, initial: &Initial) -> bool {
         *initial == Initial::Usual
     }
 
@@ -70,112 +71,32 @@ pub trait Checker: Send + Sync {
 
     /// Checks one history. Always returns within the budget, with [`Verdict::Unknown`](crate::Verdict::Unknown) if
     /// necessary. Unsupported operations are reported, never ignored.
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report;
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report;
 
-    /// The obligations for which [`examine`](Self::examine) gives evidence. One without evidence is unmet.
+    /// The obligations for which the report gives [evidence](Report::with). One without evidence is unmet. Duress
+    /// derives the evidence for [`Obligation::Input`] from the verdict.
     fn obligations(&self) -> Vec<Obligation> {
         vec![Obligation::Input { checker: self.name().into() }]
     }
 
-    /// The report of [`judge`](Self::judge) with typed findings. Override it together with
-    /// [`obligations`](Self::obligations).
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        Examination::from_report(self.name(), self.judge(run, settings))
-    }
-
-    /// The part of a run that [`examine`](Self::examine) reads.
+    /// The part of a run that [`check`](Self::check) reads.
     fn reads(&self) -> Reads {
         Reads::All
     }
 
-    /// Like [`examine`](Self::examine). Override it to check a long history without expanding it.
-    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
-        examine_expanded(&self, run, settings)
-    }
-
-    /// Whether [`examine_view`](Self::examine_view) expands nothing and needs none of the budget. On a long history,
-    /// such a checker runs at the same time as the others.
+    /// Whether the checker reads the [packed](Reads::Packed) run and needs none of the budget. On a long history, such
+    /// a checker runs at the same time as the others.
     fn is_linear(&self) -> bool {
         false
     }
 
-    /// Examines a run whose operations are unavailable because they exceed the memory budget. `None` if the other
-    /// events decide nothing.
-    fn examine_events(&self, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
-        (self.reads() == Reads::OtherEvents).then(|| self.examine(run, settings))
+    /// Whether a violation is real even if the run's operations are missing, because they exceed the memory budget.
+    fn finds_violations_without_operations(&self) -> bool {
+        false
     }
 }
 
-/// Gives a checker the part of a run that it reads, if that fits in the memory budget.
-#[doc(hidden)]
-pub fn examine_expanded(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Examination {
-    let part = match checker.reads() {
-        Reads::OtherEvents => return checker.examine(&run.without_operations(), settings),
-        Reads::Workload if !run.foreign => Some(run.filter(|one| !one.op.is_probe())),
-        _ => None,
-    };
-    let (run, with_events) = (part.as_ref().map_or(run, |(part, _)| part), checker.reads() == Reads::All);
-    match run.with_run(with_events, settings.budget.history_bytes(), |run| checker.examine(run, settings)) {
-        Ok(mut examination) => {
-            part.inspect(|(_, indices)| examination.renumber(indices));
-            examination
-        }
-        Err(bytes) => {
-            let summary = format!(
-                "The history needs about {} MiB for this checker, which exceeds the memory budget.",
-                bytes >> 20
-            );
-            let mut examination = Examination::unknown(checker.name(), Class::Inconclusive, summary);
-            examination.give_up(Limit::Memory);
-            // The remedy is a larger budget, and not more input.
-            let inputs = checker.obligations().into_iter().filter(|one| matches!(one, Obligation::Input { .. }));
-            inputs.map(|one| Evidence::new(one, None)).fold(examination, Examination::with)
-        }
-    }
-}
-
-/// Restricts a checker to the named operations of a mixed history.
-pub struct FilteredChecker {
-    /// The wrapped checker.
-    pub judge: Box<dyn Checker>,
-    /// The names of the operations to check.
-    pub functions: Vec<&'static str>,
-}
-
-impl Checker for FilteredChecker {
-    fn name(&self) -> &'static str {
-        self.judge.name()
-    }
-
-    fn about(&self) -> &'static str {
-        self.judge.about()
-    }
-
-    fn heeds(&self, initial: &Initial) -> bool {
-        self.judge.heeds(initial)
-    }
-
-    fn obligations(&self) -> Vec<Obligation> {
-        self.judge.obligations()
-    }
-
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
-        let (part, indices) = run.filter(|operation| self.functions.contains(&operation.op.f.name()));
-        let mut examination = self.judge.examine_view(&part, settings);
-        examination.renumber(&indices);
-        examination
-    }
-}
-
-impl<J: Checker + ?Sized> Checker for &J {
+impl<C: Checker + ?Sized> Checker for &C {
     fn name(&self) -> &'static str {
         (**self).name()
     }
@@ -184,8 +105,8 @@ impl<J: Checker + ?Sized> Checker for &J {
         (**self).about()
     }
 
-    fn heeds(&self, initial: &Initial) -> bool {
-        (**self).heeds(initial)
+    fn supports(&self, initial: &Initial) -> bool {
+        (**self).supports(initial)
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -196,31 +117,23 @@ impl<J: Checker + ?Sized> Checker for &J {
         (**self).with(options)
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        (**self).judge(run, settings)
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        (**self).check(run, settings)
     }
 
     fn obligations(&self) -> Vec<Obligation> {
         (**self).obligations()
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        (**self).examine(run, settings)
-    }
-
     fn reads(&self) -> Reads {
         (**self).reads()
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
-        (**self).examine_view(run, settings)
     }
 
     fn is_linear(&self) -> bool {
         (**self).is_linear()
     }
 
-    fn examine_events(&self, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
-        (**self).examine_events(run, settings)
+    fn finds_violations_without_operations(&self) -> bool {
+        (**self).finds_violations_without_operations()
     }
 }

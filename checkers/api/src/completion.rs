@@ -6,12 +6,15 @@ use std::collections::BTreeMap;
 use duress_core::history::commands::{CommandKind, CommandRecord};
 use duress_core::history::{Host, OperationRef, Outcome, Phase};
 
+use crate::checker::Reads;
 use crate::checker::{Checker, Settings};
-use crate::evidence::{Evidence, Examination};
+use crate::evidence::Evidence;
 use crate::obligation::Obligation;
 use crate::recovery::was_served;
-use crate::report::{Class, Report, Verdict};
+use crate::report::Report;
 use crate::run::{Run, RunView};
+use crate::runner::run_checker;
+use crate::verdict::{Class, Verdict};
 use crate::{recovery, text};
 
 /// The `complete` checker. Other tools' histories pass, because they do not record how a run ended.
@@ -30,25 +33,22 @@ impl Checker for Completion {
         vec![Obligation::Complete, Obligation::Recovery]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
         let interrupted = (!run.foreign && !run.complete)
             .then(|| format!("The run was interrupted after {}, so its history is incomplete.", run.end));
         let unrecovered = recovery_failure(run)
             .map(|failure| format!("The final state is unknown: all faults were healed, but {failure}."));
-        let mut examination = Examination::silent(self.name()).with(Evidence::new(Obligation::Complete, interrupted));
+        let mut examination = Report::silent(self.name()).with(Evidence::new(Obligation::Complete, interrupted));
         if run.foreign {
             return examination.with(Evidence::new(Obligation::Recovery, None));
         }
         for caveat in recovery::caveats(run.events) {
-            examination.add_caveat(caveat);
+            examination.caveats.push(caveat);
         }
         if unrecovered.is_some()
             && let Some(node) = refuses_probes(run)
@@ -109,12 +109,7 @@ fn refuses_probes<'r>(run: &RunView<'r>) -> Option<&'r Host> {
 
 /// Returns an `unknown` report if the run ended early or the target did not recover after healing. Returns `None`
 /// otherwise, and for other tools' histories, which do not record this.
-pub fn unfinished(run: &Run<'_>) -> Option<Report> {
-    unfinished_view(&run.into())
-}
-
-#[doc(hidden)]
-pub fn unfinished_view(run: &RunView<'_>) -> Option<Report> {
-    let report = Completion.examine_view(run, &Settings::default()).into_report();
+pub fn unfinished<'a>(run: impl Into<RunView<'a>>) -> Option<Report> {
+    let report = run_checker(&Completion, run, &Settings::default());
     (report.verdict != Verdict::Valid).then_some(report)
 }

@@ -1,14 +1,15 @@
 //! How much of its input a checker examined. A `valid` verdict covers only that much.
-//!
-//! A report shows its coverage among its metrics, as `coverage.NAME.examined` and `coverage.NAME.total`.
 
 use std::fmt;
+
+use serde::{Deserialize, Serialize};
 
 /// The measure of checkers that examine the operations of a history.
 pub const OPERATIONS: &str = "operations checked";
 
 /// One measure of coverage, such as "80 of 100 keys read back".
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Coverage {
     /// The unit and what was done with it, in lower case: "keys read back".
     pub label: String,

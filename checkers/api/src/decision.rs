@@ -1,16 +1,18 @@
 //! The rule that decides a run: a violation makes it invalid, and an unmet obligation makes it unknown.
 
+use std::mem::take;
+
 use serde::{Deserialize, Serialize};
 
 use crate::anomaly::AnomalyRecord;
-use crate::evidence::{CausalLink, Evidence, Examination, Violation};
+use crate::evidence::{CausalLink, Evidence, Violation};
 use crate::obligation::Obligation;
 use crate::recovery;
-use crate::report::{Class, Report, Results, Verdict};
+use crate::report::{Report, Results};
+use crate::verdict::{Class, Verdict};
 
 /// The verdict on one run, with its reasons. `results.json` stores this.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(from = "StoredDecision")]
 #[non_exhaustive]
 pub struct Decision {
     /// The verdict and the report of each checker.
@@ -19,7 +21,7 @@ pub struct Decision {
     /// One violation for each invalid report. Invariant: empty unless the verdict is invalid.
     pub violations: Vec<Violation>,
     /// The anomalies that follow from others.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub links: Vec<CausalLink>,
     /// The unmet obligations, each once. Invariant: empty if the verdict is valid.
     pub unmet: Vec<Unmet>,
@@ -61,12 +63,12 @@ impl Unmet {
 /// is undecided for another reason has failed its own obligation to reach a verdict. A target that does not recover has
 /// only left an obligation unmet, because the machine may be the cause, unless the outage was
 /// [simulated](Evidence::simulated_outage).
-pub fn decide(obligations: &[Obligation], examinations: Vec<Examination>) -> Decision {
+pub fn decide(obligations: &[Obligation], reports: Vec<Report>) -> Decision {
     let is_measured = |obligation: &&Obligation| {
-        examinations.iter().flat_map(|one| &one.evidence).any(|evidence| evidence.obligation == **obligation)
+        reports.iter().flat_map(|one| &one.evidence).any(|evidence| evidence.obligation == **obligation)
     };
     let unmeasured: Vec<&Obligation> = obligations.iter().filter(|obligation| !is_measured(obligation)).collect();
-    let silence = unmeasured.into_iter().fold(Examination::silent("obligations"), |silence, obligation| {
+    let silence = unmeasured.into_iter().fold(Report::silent("obligations"), |silence, obligation| {
         silence.with(Evidence::new(obligation.clone(), Some(format!("No checker measured whether {obligation}."))))
     });
     let empty = Decision {
@@ -78,35 +80,34 @@ pub fn decide(obligations: &[Obligation], examinations: Vec<Examination>) -> Dec
         caveats: Vec::new(),
         is_out_of_time: false,
     };
-    examinations.into_iter().chain([silence]).fold(empty, Decision::with)
+    reports.into_iter().chain([silence]).fold(empty, Decision::with)
 }
 
 impl Decision {
-    /// [Decides](decide) the run again with one more examination, such as that of the way in which a simulation ended.
-    pub fn with(mut self, examination: Examination) -> Decision {
-        let mut examination = examination.with_edits();
-        if let Some(signature) = examination.evidence.iter().find_map(|evidence| evidence.simulated_outage.clone()) {
-            self.links.extend(recovery::link_to_loss((&examination.checker, &signature), &self.violations));
-            examination.verdict = Verdict::Invalid;
-            examination = examination.with_signature(signature);
+    /// [Decides](decide) the run again with one more report, such as that of the way in which a simulation ended.
+    pub fn with(mut self, mut report: Report) -> Decision {
+        let evidence = take(&mut report.evidence);
+        if let Some(signature) = evidence.iter().find_map(|evidence| evidence.simulated_outage.clone()) {
+            self.links.extend(recovery::link_to_loss((&report.checker, &signature), &self.violations));
+            report.verdict = Verdict::Invalid;
+            report = report.with_signature(signature);
         }
         let mut reports = self.results.reports;
-        self.violations.extend(examination.violation(reports.len()));
-        self.is_out_of_time |= examination.is_out_of_time();
-        let Examination { report, evidence, findings, is_silent, links, .. } = examination;
-        self.links.extend(links);
+        self.violations.extend(report.to_violation(reports.len()));
+        self.links.extend(take(&mut report.violation).links);
+        self.is_out_of_time |= report.is_out_of_time();
         let mut shortfalls: Vec<Unmet> = evidence.into_iter().filter_map(shortfall).collect();
         if shortfalls.is_empty() && report.verdict == Verdict::Unknown {
-            shortfalls.push(undecided(&report, findings.limit.is_some()));
+            shortfalls.push(undecided(&report, report.gave_up()));
         }
         for one in shortfalls {
             if self.unmet.iter().all(|known| known.obligation != one.obligation) {
                 self.unmet.push(one);
             }
         }
-        self.anomalies.extend(findings.anomalies);
-        self.caveats.extend(findings.caveats);
-        if !is_silent || report.verdict != Verdict::Valid {
+        self.anomalies.append(&mut report.anomalies);
+        self.caveats.extend_from_slice(&report.caveats);
+        if !take(&mut report.is_silent) || report.verdict != Verdict::Valid {
             reports.push(report);
         }
         Decision { results: Results::from_reports(reports), ..self }
@@ -145,33 +146,9 @@ fn undecided(report: &Report, gave_up: bool) -> Unmet {
 }
 
 impl From<Results> for Decision {
-    /// Keeps the verdict of results that come without evidence, such as those that an earlier release stored.
+    /// Keeps the verdict of results that come without evidence.
     fn from(Results { verdict, class, reports }: Results) -> Decision {
-        let decision = decide(&[], reports.into_iter().map(Examination::new).collect());
+        let decision = decide(&[], reports);
         Decision { results: Results { verdict, class, ..decision.results }, ..decision }
-    }
-}
-
-/// A decision as any release has stored it. Earlier ones have the anomalies and the caveats only in their reports.
-#[derive(Deserialize)]
-struct StoredDecision {
-    #[serde(flatten)]
-    results: Results,
-    violations: Vec<Violation>,
-    #[serde(default)]
-    links: Vec<CausalLink>,
-    unmet: Vec<Unmet>,
-    anomalies: Option<Vec<AnomalyRecord>>,
-    caveats: Option<Vec<String>>,
-}
-
-impl From<StoredDecision> for Decision {
-    fn from(StoredDecision { results, violations, links, unmet, anomalies, caveats }: StoredDecision) -> Decision {
-        match anomalies.zip(caveats) {
-            Some((anomalies, caveats)) => {
-                Decision { results, violations, links, unmet, anomalies, caveats, is_out_of_time: false }
-            }
-            None => Decision { violations, unmet, ..results.into() },
-        }
     }
 }

@@ -1,15 +1,12 @@
 //! The typed findings of a checker: evidence for obligations, and violations.
 
-mod examination;
-
 use std::collections::BTreeMap;
 
 use duress_core::history::Time;
 use serde::{Deserialize, Serialize};
 
-pub use self::examination::Examination;
 use crate::obligation::Obligation;
-use crate::report::Class;
+use crate::verdict::Class;
 
 /// The measurement of one obligation in one run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,9 +5,10 @@
 
 use duress_core::history::{KnownEffect, NilRead, OperationRef, Outcome, Value};
 
-use crate::report::{Class, Report, Verdict};
-use crate::run::{Run, RunView};
+use crate::report::Report;
+use crate::run::RunView;
 use crate::text;
+use crate::verdict::{Class, Verdict};
 
 /// The start of the report's line about discarded reads.
 const NOTE: &str = "Discarded reads of nil: ";
@@ -54,12 +55,7 @@ impl Reads {
 }
 
 /// Applies both rules to the report on a history.
-pub fn account(run: &Run<'_>, report: &mut Report) {
-    account_view(&run.into(), report);
-}
-
-#[doc(hidden)]
-pub fn account_view(run: &RunView<'_>, report: &mut Report) {
+pub fn account(run: &RunView<'_>, report: &mut Report) {
     if !run.foreign && run.conventions.nil_read == NilRead::Unset {
         return;
     }

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use duress_core::history::fault_names;
 use serde::{Deserialize, Serialize};
 
 /// A condition for a `valid` verdict. Obligations follow from the scenario, so they are known before the run.
@@ -185,7 +184,7 @@ impl fmt::Display for Obligation {
                 write!(f, "`{function}` of the {workload} workload succeeds")
             }
             Obligation::Steps => f.write_str("all steps run"),
-            Obligation::FaultsInjected { fault } => write!(f, "{} faults are injected", fault_names::standard(fault)),
+            Obligation::FaultsInjected { fault } => write!(f, "{} faults are injected", fault),
             Obligation::FaultsVerified => f.write_str("all faults are verified"),
             Obligation::FaultsExercised => f.write_str("operations overlap a fault"),
             Obligation::MembersCovered => f.write_str("actions reach all selected members"),

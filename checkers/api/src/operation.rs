@@ -6,13 +6,8 @@ use crate::text;
 
 /// The value that an operation writes: its argument, or the new value of a CAS.
 #[inline]
-pub fn written_value(operation: &Operation) -> &Value {
-    written_value_ref((&operation.op).into())
-}
-
-#[doc(hidden)]
-#[inline]
-pub fn written_value_ref(op: OpRef<'_>) -> &Value {
+pub fn written_value<'a>(op: impl Into<OpRef<'a>>) -> &'a Value {
+    let op = op.into();
     match (op.f, op.value.as_sequence()) {
         (Function::Cas, Some([_, to])) => to,
         _ => op.value,

@@ -3,7 +3,6 @@
 use duress_core::history::packed::{CompactHistory, Table};
 
 use crate::checker::{Checker, Settings};
-use crate::evidence::Examination;
 use crate::initial::Initial;
 use crate::report::Report;
 use crate::run::Run;
@@ -11,18 +10,8 @@ use crate::runner;
 
 /// The report of an ordinary checker on some operations, with their indices in the whole history.
 pub fn check_part(checker: &dyn Checker, history: &CompactHistory, rows: Vec<usize>, settings: &Settings) -> Report {
-    examine_part(checker, history, rows, settings).into_report()
-}
-
-/// Like [`check_part`], with the typed findings.
-pub fn examine_part(
-    checker: &dyn Checker,
-    history: &CompactHistory,
-    rows: Vec<usize>,
-    settings: &Settings,
-) -> Examination {
     let part = history.select(rows);
-    let mut report = runner::examine(checker, &Run::imported(&part.history), settings);
+    let mut report = runner::run_checker(checker, &Run::imported(&part.history), settings);
     report.renumber(&part.numbers);
     report
 }

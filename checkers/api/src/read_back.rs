@@ -5,8 +5,9 @@
 
 use duress_core::history::{Outcome, Phase, Value};
 
+use crate::checker::Reads;
 use crate::checker::{Checker, Settings};
-use crate::evidence::{Evidence, Examination};
+use crate::evidence::Evidence;
 use crate::groups::Groups;
 use crate::obligation::Obligation;
 use crate::report::Report;
@@ -41,25 +42,22 @@ impl Checker for ReadBack {
         vec![Obligation::ReadBack]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
     fn is_linear(&self) -> bool {
         true
     }
 
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
-        check(run).unwrap_or_else(|| Examination::silent(NAME).with(Evidence::new(Obligation::ReadBack, None)))
+    fn reads(&self) -> Reads {
+        Reads::Packed
+    }
+
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
+        check(run).unwrap_or_else(|| Report::silent(NAME).with(Evidence::new(Obligation::ReadBack, None)))
     }
 }
 
 /// `None` if the run has no complete final phase, or stored nothing. Other obligations cover both cases.
-fn check(run: &RunView<'_>) -> Option<Examination> {
+fn check(run: &RunView<'_>) -> Option<Report> {
     if run.foreign || !run.complete {
         return None;
     }
@@ -70,7 +68,7 @@ fn check(run: &RunView<'_>) -> Option<Examination> {
     for index in 0..first_final {
         let operation = run.operation(index);
         if operation.outcome == Outcome::Ok && !operation.op.f.is_read() && !operation.op.is_probe() {
-            stored_keys::written_ref(operation.op).for_each(|key| *keys.entry(key) = Some(Status::NotRequested));
+            stored_keys::written(operation.op).for_each(|key| *keys.entry(key) = Some(Status::NotRequested));
         }
     }
     for index in first_final..run.operation_count() {
@@ -102,5 +100,5 @@ fn check(run: &RunView<'_>) -> Option<Examination> {
         _ => format!("Only a sample was read back at the end: {read} of {written}."),
     };
     let evidence = Evidence::new(Obligation::ReadBack, shortfall).with_counts(read, keys.len());
-    Some(Examination::valid(NAME, summary).with(evidence))
+    Some(Report::valid(NAME, summary).with(evidence))
 }

@@ -6,9 +6,10 @@ use duress_core::history::recovery::{Backlog, Symptom, UnprovenOperation};
 use duress_core::history::{Event, Outcome, TypedFact};
 
 use crate::anomaly::AnomalyKind;
-use crate::evidence::{CausalLink, Examination, Violation};
-use crate::report::Verdict;
+use crate::evidence::{CausalLink, Violation};
+use crate::report::Report;
 use crate::text;
+use crate::verdict::Verdict;
 
 /// The signature of a target that acknowledges updates and does not carry them out.
 const NO_EFFECT: &str = "updates have no effect";
@@ -89,7 +90,7 @@ pub(crate) fn backlog(events: &[Event]) -> Option<String> {
 }
 
 /// Withdraws the anomalies that a backlog explains. Work that is still making progress is late, not lost.
-pub fn allow_for_backlog(examination: Examination, events: &[Event]) -> Examination {
+pub fn allow_for_backlog(examination: Report, events: &[Event]) -> Report {
     if examination.verdict != Verdict::Invalid {
         return examination;
     }

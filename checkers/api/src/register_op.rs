@@ -32,13 +32,8 @@ impl RegisterOp<Value> {
 impl<'a> RegisterOp<&'a Value> {
     /// Decodes a history operation. Returns `None` if it is not a register operation.
     #[inline]
-    pub fn from_op(op: &'a Op) -> Option<RegisterOp<&'a Value>> {
-        Self::from_ref(op.into())
-    }
-
-    /// Like [`Self::from_op`].
-    #[inline]
-    pub fn from_ref(op: OpRef<'a>) -> Option<RegisterOp<&'a Value>> {
+    pub fn from_op(op: impl Into<OpRef<'a>>) -> Option<RegisterOp<&'a Value>> {
+        let op = op.into();
         match (op.f, op.value) {
             (Function::Read | Function::Get, _) => Some(RegisterOp::Read),
             (Function::Write | Function::Put, value) => Some(RegisterOp::Write(value)),

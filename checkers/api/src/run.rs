@@ -18,7 +18,7 @@ pub use self::view::RunView;
 pub struct FaultSpan {
     /// The fault's ID within the run.
     pub fault: u64,
-    /// `partition`, `crash`, `pause`, ….
+    /// `partition`, `kill`, `pause`, ….
     pub kind: SmolStr,
     /// A human-readable description.
     pub what: String,
@@ -96,6 +96,9 @@ pub struct Run<'a> {
     pub excerpt: bool,
     /// The processes whose first operation began before the excerpt, in ascending order.
     pub before: Vec<Process>,
+    /// The history itself, for a checker that reads it [packed](crate::Reads::Packed).
+    #[doc(hidden)]
+    pub packed: Option<&'a RunView<'a>>,
 }
 
 impl<'a> Run<'a> {
@@ -126,6 +129,7 @@ impl<'a> Run<'a> {
             besides: 0,
             excerpt: history.account.excerpt,
             before: history.account.before.clone(),
+            packed: None,
         }
     }
 
@@ -140,6 +144,7 @@ impl<'a> Run<'a> {
             faults: Vec::new(),
             excerpt: false,
             before: Vec::new(),
+            packed: None,
             besides: 0,
             phases: Vec::new(),
             complete: false,
@@ -205,6 +210,11 @@ impl<'a> Run<'a> {
             }
             Stage::End => span.end = Some(time),
         }
+    }
+
+    /// The run as a checker that reads it [packed](crate::Reads::Packed) sees it.
+    pub fn view(&self) -> RunView<'_> {
+        self.into()
     }
 
     /// The faults active at a given time.

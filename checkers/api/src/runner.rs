@@ -2,49 +2,72 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::checker::{Checker, Settings};
-use crate::evidence::Examination;
+use crate::budget::Limit;
+use crate::checker::{Checker, Reads, Settings};
 use crate::nil_reads;
-use crate::report::{Class, Report};
+use crate::obligation::Obligation;
+use crate::report::Report;
 use crate::run::{Run, RunView};
+use crate::verdict::Class;
 
-/// Runs one checker. A panic yields an unknown verdict of class [`Class::Infrastructure`].
-pub fn run_checker(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Report {
-    examine(checker, run, settings).into_report()
+/// Gives a checker the part of a run that it [reads](Checker::reads). A panic yields an unknown verdict of class
+/// [`Class::Infrastructure`].
+pub fn run_checker<'a>(checker: &dyn Checker, run: impl Into<RunView<'a>>, settings: &Settings) -> Report {
+    run_guarded(checker, &run.into(), settings)
 }
 
-/// Like [`run_checker`], with the typed findings.
-pub fn examine(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Examination {
-    examine_view(checker, &run.into(), settings)
-}
-
-#[doc(hidden)]
-pub fn examine_view(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Examination {
-    let examination = guarded(checker, || checker.examine_view(run, settings)).unwrap_or_else(|crash| *crash);
-    let examination = examination.with_edits();
-    let core = examination.core.iter().filter_map(|at| run.get(*at));
+fn run_guarded(checker: &dyn Checker, run: &RunView<'_>, settings: &Settings) -> Report {
+    let check = || check_expanded(checker.name(), checker.reads(), run, settings, &|run| checker.check(run, settings));
+    // Checkers keep no state between runs, so a panic leaves none inconsistent.
+    let report = catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|panic| panic_report(checker.name(), &*panic));
+    let inputs = checker.obligations().into_iter().filter(|owed| matches!(owed, Obligation::Input { .. }));
+    let report = inputs.fold(report, Report::with_input);
+    let core = report.core.iter().filter_map(|at| run.get(*at));
     let end = core.map(|operation| operation.completed_at().unwrap_or(operation.invoked_at())).max();
-    examination.at(end)
+    report.at(end)
 }
 
-/// Calls [`Checker::examine_events`].
-pub(crate) fn examine_events(checker: &dyn Checker, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
-    guarded(checker, || checker.examine_events(run, settings)).unwrap_or_else(|crash| Some(*crash))
+/// Calls `check` with a part of a run, if that fits in the memory budget.
+#[doc(hidden)]
+pub fn check_expanded(
+    checker: &str,
+    reads: Reads,
+    run: &RunView<'_>,
+    settings: &Settings,
+    check: &dyn Fn(&Run<'_>) -> Report,
+) -> Report {
+    let workload = match reads {
+        Reads::Packed => return run.with_packed_run(check),
+        Reads::OtherEvents => return check(&run.without_operations()),
+        Reads::Workload if !run.foreign => Some(run.filter(|one| !one.op.is_probe())),
+        _ => None,
+    };
+    let part = workload.as_ref().map_or(run, |(part, _)| part);
+    match part.with_run(reads == Reads::All, settings.budget.history_bytes(), check) {
+        Ok(mut report) => {
+            if let Some((_, indices)) = &workload {
+                report.renumber(indices);
+            }
+            report
+        }
+        Err(bytes) => {
+            let mebibytes = bytes >> 20;
+            let summary =
+                format!("The history needs about {mebibytes} MiB for this checker, which exceeds the memory budget.");
+            let mut report = Report::unknown(checker, Class::Inconclusive, summary);
+            report.give_up(Limit::Memory);
+            report
+        }
+    }
 }
 
-/// The error reports a panic. Checkers keep no state between runs, so a panic leaves none inconsistent.
-fn guarded<T>(checker: &dyn Checker, call: impl FnOnce() -> T) -> Result<T, Box<Examination>> {
-    catch_unwind(AssertUnwindSafe(call))
-        .map_err(|panic| Box::new(panic_report(checker.name(), panic.as_ref()).with_input(checker.name())))
-}
-
-fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Examination {
+fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Report {
     let message = panic
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&'static str>().copied())
         .unwrap_or("no message");
-    let mut report = Examination::unknown(checker, Class::Infrastructure, format!("The {checker} checker crashed."));
+    let mut report = Report::unknown(checker, Class::Infrastructure, format!("The {checker} checker crashed."));
     report.explanation.push(format!("Panic message: {message}"));
     report.explanation.push("This is a bug in Duress, not in the target.".into());
     report
@@ -52,15 +75,10 @@ fn panic_report(checker: &str, panic: &(dyn std::any::Any + Send)) -> Examinatio
 
 /// Checks the workload's operations, excluding the harness's probes.
 pub fn check_workload(history: &Run<'_>, check: impl FnOnce(&Run<'_>) -> Report) -> Report {
-    examine_workload(history, |run| Examination::new(check(run))).into_report()
-}
-
-/// Like [`check_workload`], with the typed findings.
-pub fn examine_workload(history: &Run<'_>, check: impl FnOnce(&Run<'_>) -> Examination) -> Examination {
     let without_probes = history.without_probes();
     let own = without_probes.as_ref().map_or(history, |(own, _)| own);
     let mut report = check(own);
-    nil_reads::account(own, &mut report);
+    nil_reads::account(&own.view(), &mut report);
     report.cover_operations(own.operations.len());
     if let Some((_, indices)) = &without_probes {
         report.renumber(indices);

@@ -1,6 +1,6 @@
 //! Which stored keys an operation touches, for checkers that work on any workload.
 
-use duress_core::history::{Function, Op, OpRef, Value};
+use duress_core::history::{Function, OpRef, Value};
 
 /// A key, or `None` for the single object of a workload without keys, such as a set or a bank.
 pub type Key<'a> = Option<&'a Value>;
@@ -28,13 +28,9 @@ pub fn can_store(function: &str) -> bool {
 }
 
 /// The keys in which `op` stores data if it succeeds.
-pub fn written(op: &Op) -> impl Iterator<Item = Key<'_>> {
-    written_ref(op.into())
-}
-
-#[doc(hidden)]
 #[inline(always)]
-pub fn written_ref(op: OpRef<'_>) -> impl Iterator<Item = Key<'_>> {
+pub fn written<'a>(op: impl Into<OpRef<'a>>) -> impl Iterator<Item = Key<'a>> {
+    let op = op.into();
     let whole = STORING.contains(&op.f.name()).then_some(op.key);
     whole.into_iter().chain(steps(op).filter(|(writes, _)| *writes).map(|(_, key)| Some(key)))
 }

@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::report::{Class, Verdict};
+use crate::verdict::{Class, Verdict};
 
 /// The runs of one claim, by result. Adding tallies is commutative and associative.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use duress_core::history::fault_details::FaultDetails;
-use duress_core::history::fault_names::standard_description;
 use duress_core::history::{Fact, Moment, Operation, Time, Value, reply_fields};
 
 use crate::run::Run;
@@ -142,7 +141,7 @@ pub fn faults(run: &Run<'_>, from: Time, to: Time) -> Option<String> {
         .map(|fault| {
             let start = fault.start.map_or("?".into(), |t| t.to_string());
             let end = fault.end.map_or(", never healed".into(), |t| format!(" to {t}"));
-            format!("{} from {start}{end}", standard_description(&fault.what))
+            format!("{} from {start}{end}", fault.what)
         })
         .collect();
     (!spans.is_empty()).then(|| format!("Active faults: {}.", spans.join("; ")))

@@ -12,10 +12,10 @@ use crate::anomaly::AnomalyKind;
 use crate::budget::{Budget, Deadline};
 use crate::checker::Settings;
 use crate::coverage;
-use crate::evidence::Examination;
-use crate::report::Verdict;
+use crate::report::Report;
 use crate::run::Run;
-use crate::runner::examine_workload;
+use crate::runner::check_workload;
+use crate::verdict::Verdict;
 
 /// How far a property can be decided on a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,16 +29,16 @@ pub enum Property {
     Convergence,
 }
 
-/// Like [`examine_workload`]. If `check` meets an unsupported operation, a violation in an earlier part is still
-/// reported, with the [mark](Examination::is_unsupported) of the unsupported operation.
+/// Like [`check_workload`]. If `check` meets an unsupported operation, a violation in an earlier part is still
+/// reported, with the [mark](Report::is_unsupported) of the unsupported operation.
 pub fn check_supported(
     history: &Run<'_>,
     settings: &Settings,
     property: Property,
-    check: &dyn Fn(&Run<'_>, &Settings) -> Examination,
-) -> Examination {
+    check: &dyn Fn(&Run<'_>, &Settings) -> Report,
+) -> Report {
     let deadline = Deadline::after(settings.budget.time);
-    examine_workload(history, |run| {
+    check_workload(history, |run| {
         let mut whole = check(run, settings);
         if !whole.is_unsupported() {
             return whole;
@@ -72,7 +72,7 @@ pub fn check_supported(
             report.cover(coverage::OPERATIONS, supported, run.operations.len());
             whole = report;
         }
-        whole.support_only(supported);
+        whole.supported_operations = Some(supported);
         whole
     })
 }

@@ -4,7 +4,7 @@
 
 use std::sync::OnceLock;
 
-use duress_checker_api::{Checker, Examination, Settings, initial, isolation};
+use duress_checker_api::{Checker, Report, Settings, initial, isolation};
 use duress_core::history::packed::CompactHistory;
 
 /// Every model, in the order in which they are listed.
@@ -17,7 +17,7 @@ pub fn all() -> &'static [&'static dyn Checker] {
 
 /// Examines a history against the container model `name` without expanding it. `None` if the model, the history or the
 /// settings need the ordinary checker.
-pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Examination> {
+pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
     duress_linearizability::examine_packed(name, history, settings)
         .or_else(|| duress_invariants::queues::examine_packed(name, history, settings))
 }

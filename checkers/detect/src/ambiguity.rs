@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{Class, Examination, Verdict};
+use duress_checker_api::{Class, Report, Verdict};
 use duress_core::history::{Function, Imported, Moment, Operation, Outcome, Value};
 
 fn is_refused_add(operation: &Operation) -> bool {
@@ -53,7 +53,7 @@ pub fn drains_out_of_order(history: &Imported) -> bool {
 }
 
 /// Makes the report unknown if `assumption` would lead to the opposite `verdict`.
-pub fn unknown_if_ambiguous(report: Examination, assumption: &str, verdict: Verdict) -> Examination {
+pub fn unknown_if_ambiguous(report: Report, assumption: &str, verdict: Verdict) -> Report {
     if !matches!((report.verdict, verdict), (Verdict::Valid, Verdict::Invalid) | (Verdict::Invalid, Verdict::Valid)) {
         return report;
     }
@@ -62,5 +62,5 @@ pub fn unknown_if_ambiguous(report: Examination, assumption: &str, verdict: Verd
         "The verdict depends on whether {assumption}: {verdict} if so, otherwise {otherwise} (--model {model})."
     );
     let explanation = vec![format!("{model} reports {otherwise}: {}", report.summary)];
-    Examination::unknown("history", Class::Inconclusive, summary).with_explanation(explanation)
+    Report::unknown("history", Class::Inconclusive, summary).with_explanation(explanation)
 }

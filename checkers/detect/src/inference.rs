@@ -53,8 +53,8 @@ impl ModelInference {
     /// the permits of its locks.
     pub fn with_settings(mut self, settings: &Settings) -> ModelInference {
         let Settings { initial, isolation, permits, .. } = settings;
-        if matches!(initial, Initial::Given(_)) && self.models.iter().any(|model| model.heeds(initial)) {
-            self.models.retain(|model| model.heeds(initial));
+        if matches!(initial, Initial::Given(_)) && self.models.iter().any(|model| model.supports(initial)) {
+            self.models.retain(|model| model.supports(initial));
         }
         if !isolation.is_empty() && !self.models.iter().any(|model| checks_levels(*model, *isolation)) {
             self.replace(&["multi-register", "long-fork"], "rw-register");

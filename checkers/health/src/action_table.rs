@@ -1,7 +1,6 @@
 //! The table of actions, membership changes and other lasting faults, with their evidence.
 
 use duress_checker_api::{FaultSpan, Table, text};
-use duress_core::history::fault_names::standard_description;
 
 /// The maximum number of rows. The history has the evidence of every fault.
 const MAX_ROWS: usize = 200;
@@ -21,7 +20,7 @@ fn row(fault: &FaultSpan) -> Option<Vec<String>> {
         false => format!("NOT VERIFIED: {}", evidence.what),
     });
     Some(vec![
-        format!("{} {}", fault.fault, standard_description(&fault.what)),
+        format!("{} {}", fault.fault, fault.what),
         format!("{:.1} s", start.seconds()),
         fault.end.map_or("unfinished".into(), |end| text::span(text::between(start, end))),
         evidence.collect::<Vec<_>>().join("; "),

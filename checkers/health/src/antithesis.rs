@@ -10,7 +10,8 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::Report;
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Deadline, Obligation, Table, text};
 use duress_logs::assertions::Writer;
 use regex_lite::{Captures, Regex};
@@ -212,14 +213,14 @@ impl Assertions {
     }
 
     /// The verdict: invalid if an assertion failed, otherwise unknown if records may be missing.
-    pub fn examination(self) -> Examination {
+    pub fn examination(self) -> Report {
         let (reached, marks) = (self.marks.values().filter(|is_reached| **is_reached).count(), self.marks.len());
         let (signatures, mut failures) = (self.signatures(), self.failures.iter().map(|(_, description)| description));
         let mut report = match failures.next() {
-            Some(description) => Examination::invalid(NAME, description),
+            Some(description) => Report::invalid(NAME, description),
             None => {
                 let summary = format!("No assertion failed; {reached} of {} reached.", text::count(marks, "mark"));
-                Examination::valid(NAME, summary)
+                Report::valid(NAME, summary)
             }
         };
         report.explanation = failures.cloned().collect();

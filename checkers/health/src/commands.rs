@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, FaultSpan, Obligation, Reads, Report, Run, Settings, Table, text};
+use duress_checker_api::{Checker, FaultSpan, Obligation, Reads, Report, Run, Settings, Table, text};
 use duress_core::history::commands::{CommandRecord, CommandStatus, QUIET_PERIOD, SKIPPED_PROGRAM};
 use duress_core::history::{EventKind, Time};
 use smol_str::SmolStr;
@@ -89,15 +89,11 @@ impl Checker for TestCommands {
         vec![Obligation::Drivers, Obligation::FinalCommands]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let (records, mut all) = (CommandRecord::all(run.events), BTreeMap::<&str, Executions<'_>>::new());
         for timed @ (_, record) in &records {
             let one = all.entry(&record.name).or_default();
@@ -126,12 +122,12 @@ impl Checker for TestCommands {
             format!("The command {name} failed on {host} at {ended}: {description}").replace(char::is_control, " ")
         });
         let mut report = match descriptions.next() {
-            Some(description) => Examination::invalid(NAME, description),
-            None => Examination::valid(NAME, summary(&all)),
+            Some(description) => Report::invalid(NAME, description),
+            None => Report::valid(NAME, summary(&all)),
         };
         report.explanation = descriptions.collect();
         report.tables.push(table(&all));
-        caveats(run).into_iter().for_each(|caveat| report.add_caveat(caveat));
+        caveats(run).into_iter().for_each(|caveat| report.caveats.push(caveat));
         let unfinished = all.iter().filter(|(_, one)| one.is_final).find_map(|(name, one)| one.shortfall(name));
         let signatures: Vec<String> = failures.iter().map(|(_, record)| record.name.to_string()).collect();
         report

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use duress_checker_api::{Checker, Class, Examination, FaultSpan, Reads, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, FaultSpan, Reads, Report, Run, Settings, text};
 use duress_core::history::exits::CrashLog;
 use duress_core::history::fault_details::{Ending, FaultDetails, NodeExit, StackFrame};
 use duress_core::history::observed::SidecarExit;
@@ -166,15 +166,11 @@ impl Checker for UnexpectedExits {
         "no node or sidecar exited unexpectedly: any operations"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let exits = exits(run);
         // An exit without details has no signature of its own.
         let mut seen = BTreeSet::new();
@@ -195,14 +191,14 @@ impl Checker for UnexpectedExits {
         let during_start_up =
             |at: Time| !run.foreign && main.is_none_or(|main| at < main && !had_started() && !follows_fault(at));
         let mut report = match exits.as_slice() {
-            [] => Examination::valid(self.name(), "No node exited unexpectedly."),
+            [] => Report::valid(self.name(), "No node exited unexpectedly."),
             // A program that does not start is a fault of the scenario or the machine.
             [first, ..] if exits.iter().all(|exit| during_start_up(exit.time)) => {
-                Examination::unknown(self.name(), Class::Infrastructure, format!("Start-up failed: {first}."))
+                Report::unknown(self.name(), Class::Infrastructure, format!("Start-up failed: {first}."))
             }
-            [only] => Examination::invalid(self.name(), only.to_string()),
+            [only] => Report::invalid(self.name(), only.to_string()),
             [first, ..] => {
-                Examination::invalid(self.name(), format!("{} unexpected exits; the first: {first}", exits.len()))
+                Report::invalid(self.name(), format!("{} unexpected exits; the first: {first}", exits.len()))
             }
         };
         let nodes = run.header.as_ref().map_or(0, |header| header.nodes.len());
@@ -216,9 +212,9 @@ impl Checker for UnexpectedExits {
         }
         report.explanation.extend(distinct.iter().flat_map(|exit| exit.backtrace_lines()));
         for sentence in excused_exits::sentences(run.events) {
-            report.add_caveat(sentence);
+            report.caveats.push(sentence);
         }
         let signatures = distinct.iter().map(|exit| exit.signature.clone()).collect();
-        report.with_input(self.name()).with_signatures(signatures).at(exits.first().map(|first| first.time))
+        report.with_signatures(signatures).at(exits.first().map(|first| first.time))
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use duress_checker_api::Reads;
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, FaultSpan, Obligation, Report, Run, RunView, Settings, text};
+use duress_checker_api::{Checker, FaultSpan, Obligation, Report, Run, RunView, Settings, text};
 use duress_core::history::fault_details::FaultDetails;
-use duress_core::history::fault_names::{standard, standard_description};
 use duress_core::history::{self, OperationRef, Phase, Stage};
 use duress_core::seed::Seed;
 use smol_str::SmolStr;
@@ -46,19 +46,16 @@ impl Checker for FaultsVerified {
         vec![Obligation::FaultsVerified, Obligation::MembersCovered, Obligation::FaultsExercised]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
     fn is_linear(&self) -> bool {
         true
     }
 
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+    fn reads(&self) -> Reads {
+        Reads::Packed
+    }
+
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
         // Without a plan, no single fault is known to be required.
         examine(run, &BTreeMap::new(), &[], true, true)
     }
@@ -90,19 +87,16 @@ impl Checker for PlannedFaults {
         FaultsVerified.obligations().into_iter().chain(injected).collect()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
     fn is_linear(&self) -> bool {
         true
     }
 
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+    fn reads(&self) -> Reads {
+        Reads::Packed
+    }
+
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
         examine(
             run,
             &self.minimum,
@@ -119,7 +113,7 @@ fn examine(
     schedule: &[&str],
     is_random: bool,
     has_operations: bool,
-) -> Examination {
+) -> Report {
     let is_uncounted = |fault: &&FaultSpan| {
         is_idle(fault) && (is_random && is_idle_by_chance(run, fault) || verification_problem(fault).is_none())
     };
@@ -134,22 +128,22 @@ fn examine(
             format!("{verified} verified and healed; {} overlapped a fault.", text::count(exercised, "operation"))
         }
     };
-    let mut report = Examination::valid(FaultsVerified.name(), summary);
+    let mut report = Report::valid(FaultsVerified.name(), summary);
     // The summary already shows a single problem.
     report.explanation.extend(problems.iter().take(MAX_LISTED).filter(|_| problems.len() > 1).cloned());
     if problems.len() > MAX_LISTED {
         report.explanation.push(format!("… and {} more.", problems.len() - MAX_LISTED));
     }
     let undrawn = minimum.keys().filter(|kind| !schedule.contains(kind));
-    report.explanation.extend(undrawn.map(|kind| format!("The plan drew no {} fault for this seed.", standard(kind))));
+    report.explanation.extend(undrawn.map(|kind| format!("The plan drew no {kind} fault for this seed.")));
     if !uncounted.is_empty() {
-        let kinds = Vec::from_iter(uncounted.iter().map(|fault| standard(&fault.kind)).collect::<BTreeSet<_>>());
+        let kinds = Vec::from_iter(uncounted.iter().map(|fault| fault.kind.as_str()).collect::<BTreeSet<_>>());
         let (count, kinds) = (uncounted.len(), kinds.join(", "));
-        report.add_caveat(format!("{count} of {faults} met no call or connection, and tested nothing: {kinds}."));
+        report.caveats.push(format!("{count} of {faults} met no call or connection, and tested nothing: {kinds}."));
     }
     explain_losses(run, &mut report);
     if let Some(model) = disk_model(run) {
-        report.add_caveat(format!("Power losses used the {model} disk model."));
+        report.caveats.push(format!("Power losses used the {model} disk model."));
     }
     let lasting = run.faults.iter().filter(|fault| LASTING.contains(&fault.kind.as_str()));
     report.tables.extend(crate::action_table::table(lasting));
@@ -174,7 +168,7 @@ fn examine(
         Evidence::new(Obligation::MembersCovered, run.faults.iter().find_map(skipped_members)),
         Evidence::new(Obligation::FaultsExercised, unexercised),
     ];
-    evidence.into_iter().chain(injections(run, minimum, schedule)).fold(report, Examination::with)
+    evidence.into_iter().chain(injections(run, minimum, schedule)).fold(report, Report::with)
 }
 
 /// For each kind, the injected faults out of those in the schedule.
@@ -192,7 +186,7 @@ fn injections(run: &RunView<'_>, minimum: &BTreeMap<&str, usize>, schedule: &[&s
         let shortfall = minimum.get(kind).is_some_and(|minimum| is_owed && injected < *minimum).then(|| match total {
             0 => "The run is too short for the plan to draw a fault.".into(),
             _ => {
-                format!("The run injected {injected} of {}.", text::count(total, &format!("{} fault", standard(kind))))
+                format!("The run injected {injected} of {}.", text::count(total, &format!("{kind} fault")))
             }
         });
         Evidence::new(Obligation::FaultsInjected { fault: kind.into() }, shortfall).with_counts(injected, total)
@@ -224,7 +218,7 @@ fn is_idle_by_chance(run: &RunView<'_>, idle: &FaultSpan) -> bool {
 
 fn skipped_members(fault: &FaultSpan) -> Option<String> {
     let skipped = marked(fault, history::Evidence::MEMBERS_SKIPPED)?.measured[history::Evidence::MEMBERS_SKIPPED];
-    let (name, members) = (standard_description(&fault.what), text::count(skipped as usize, "selected member"));
+    let (name, members) = (fault.what.clone(), text::count(skipped as usize, "selected member"));
     Some(format!("Fault {} ({name}) left out {members} that another fault kept down.", fault.fault))
 }
 
@@ -235,7 +229,7 @@ fn disk_model(run: &RunView<'_>) -> Option<SmolStr> {
 }
 
 /// Adds the evidence of power losses that destroyed something: it names the paths, which often explain a violation.
-fn explain_losses(run: &RunView<'_>, report: &mut Examination) {
+fn explain_losses(run: &RunView<'_>, report: &mut Report) {
     let evidence = run.faults.iter().flat_map(|fault| &fault.evidence);
     let losses: Vec<_> = evidence.filter(|evidence| evidence.measured.contains_key(PATHS_LOST)).collect();
     for loss in losses.iter().take(MAX_LISTED) {
@@ -248,7 +242,7 @@ fn explain_losses(run: &RunView<'_>, report: &mut Examination) {
 
 /// The reason why a fault is unverified, if it is.
 fn verification_problem(fault: &FaultSpan) -> Option<String> {
-    let description = standard_description(&fault.what);
+    let description = fault.what.clone();
     let name = if fault.what.is_empty() { "(never injected)" } else { &description };
     // The number of an unscheduled fault means nothing to the user.
     let scheduled = is_scheduled(fault);
@@ -263,7 +257,7 @@ fn verification_problem(fault: &FaultSpan) -> Option<String> {
         return Some(format!("{}; no scheduled fault explains the exit.", name.trim_end_matches('.')));
     }
     if let Some(abandoned) = marked(fault, history::Evidence::NOT_INJECTED) {
-        return Some(format!("fault {}: {}.", fault.fault, standard_description(&abandoned.what)));
+        return Some(format!("fault {}: {}.", fault.fault, abandoned.what));
     }
     if fault.start.is_none() {
         return because("was never injected.".into());
@@ -297,8 +291,8 @@ fn exercised(run: &RunView<'_>) -> usize {
     // All later operations test the state that a lasting fault or a fault during start-up has left.
     let main = run.phase_start(Phase::Main);
     let end = |fault: &FaultSpan| {
-        let lasts = LASTING.contains(&fault.kind.as_str()) || is_scheduled(fault) && fault.start < main;
-        fault.end.filter(|_| !lasts).unwrap_or(run.end)
+        let duration = LASTING.contains(&fault.kind.as_str()) || is_scheduled(fault) && fault.start < main;
+        fault.end.filter(|_| !duration).unwrap_or(run.end)
     };
     // Faults may overlap: count on the union of their spans.
     let mut spans: Vec<_> =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{AnomalyKind, Checker, Examination, Obligation, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Obligation, Reads, Report, Run, Settings, text};
 use duress_core::history::admin::FinalCheckResult;
 use smol_str::SmolStr;
 
@@ -38,15 +38,11 @@ impl Checker for FinalChecks {
         self.names.iter().map(|name| Obligation::FinalCheck { name: name.to_string() }).collect()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let results = FinalCheckResult::all(run.events);
         let evaluated = self.names.iter().zip(self.obligations()).map(|(name, obligation)| {
             let (outcome, description) =
@@ -59,16 +55,16 @@ impl Checker for FinalChecks {
             failed.map(|(name, (_, summary, _))| (AnomalyKind::Named(name.clone()), summary.clone())).collect();
         outcomes.sort_by_key(|(outcome, ..)| *outcome);
         let mut report = match outcomes.first() {
-            Some((Outcome::Failed, summary, _)) => Examination::invalid(NAME, summary).with_kinds(kinds),
-            Some((_, summary, _)) => Examination::valid(NAME, summary),
-            None => Examination::valid(NAME, "The target declares no final checks."),
+            Some((Outcome::Failed, summary, _)) => Report::invalid(NAME, summary).with_kinds(kinds),
+            Some((_, summary, _)) => Report::valid(NAME, summary),
+            None => Report::valid(NAME, "The target declares no final checks."),
         };
         report.explanation = outcomes.iter().skip(1).map(|(_, description, _)| description.clone()).collect();
         let evidence = outcomes.into_iter().map(|(outcome, description, obligation)| {
             let shortfall = (outcome == Outcome::Incomplete).then_some(description);
             Evidence::new(obligation, shortfall).with_counts(usize::from(outcome != Outcome::Incomplete), 1)
         });
-        evidence.fold(report, Examination::with)
+        evidence.fold(report, Report::with)
     }
 }
 

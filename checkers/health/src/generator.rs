@@ -1,6 +1,6 @@
 //! Notices a generator that failed, so that the workload did not run as requested.
 
-use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Obligation, Reads, Report, Run, Settings};
 use duress_core::history::EventKind;
 use duress_core::history::observed::GENERATOR_FAILED;
@@ -22,24 +22,20 @@ impl Checker for GeneratorHealth {
         vec![Obligation::Generator]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let Some(failure) = run.events.iter().find_map(|event| match &event.kind {
             EventKind::Fact(fact) if fact.what == GENERATOR_FAILED => fact.value.as_text(),
             _ => None,
         }) else {
-            return Examination::silent(self.name()).with(Evidence::new(Obligation::Generator, None));
+            return Report::silent(self.name()).with(Evidence::new(Obligation::Generator, None));
         };
         let mut lines = failure.lines().map(str::to_owned);
         let evidence = Evidence::new(Obligation::Generator, Some(lines.next().unwrap_or_default()));
-        let mut examination = Examination::silent(self.name()).with(evidence.with_counts(0, 1));
+        let mut examination = Report::silent(self.name()).with(evidence.with_counts(0, 1));
         examination.explanation.extend(lines);
         examination
     }

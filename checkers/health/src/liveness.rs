@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{Class, Examination, Results, Run, recovery, text};
+use duress_checker_api::{Class, Report, Results, Run, recovery, text};
 use duress_core::history::fault_details::FaultDetails;
 use duress_core::history::{Event, EventKind, Host, Operation, Outcome, Phase, Stage, Time, takes_down};
 
@@ -204,8 +204,8 @@ pub fn repetition(run: &Run<'_>) -> Option<Diagnosis> {
 
 /// The remark on a [repetition] or on [heavy work](heavy_work). It is valid, because one run cannot tell whether the
 /// program always behaves so.
-pub fn quiescence(run: &Run<'_>) -> Option<Examination> {
-    Some(Examination::valid(QUIESCENCE, repetition(run).or_else(|| heavy_work(run))?.summary))
+pub fn quiescence(run: &Run<'_>) -> Option<Report> {
+    Some(Report::valid(QUIESCENCE, repetition(run).or_else(|| heavy_work(run))?.summary))
 }
 
 /// A node that stayed busy for all of `limits.recovery` without load or faults, and its share of a CPU.

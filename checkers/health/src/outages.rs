@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use duress_checker_api::{FaultSpan, RunView, Table, text};
 use duress_core::history::Time;
-use duress_core::history::fault_names::standard_description;
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::load::{Gap, Load, Request};
@@ -202,5 +201,5 @@ impl<'l> Outages<'l> {
 /// The fault's number and description. Unscheduled faults have only an internal number, above `u32::MAX`.
 fn label(fault: &FaultSpan) -> String {
     let number = u32::try_from(fault.fault).map_or(String::new(), |number| format!("{number} "));
-    format!("{number}{}", standard_description(&fault.what))
+    format!("{number}{}", fault.what)
 }

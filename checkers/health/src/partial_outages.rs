@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Examination, Table, text};
+use duress_checker_api::{Report, Table, text};
 use smol_str::format_smolstr;
 
 use crate::load::Load;
@@ -49,7 +49,7 @@ fn longest_streaks(load: &Load<'_>) -> Vec<Streak> {
 }
 
 /// Adds the metrics and the table. `overall` is the longest time in which no request at all was served.
-pub(crate) fn report(load: &Load<'_>, overall: Duration, report: &mut Examination) {
+pub(crate) fn report(load: &Load<'_>, overall: Duration, report: &mut Report) {
     let mut rows = Vec::new();
     for (name, streak) in load.functions.iter().zip(longest_streaks(load)) {
         let length = streak.length();
@@ -59,7 +59,7 @@ pub(crate) fn report(load: &Load<'_>, overall: Duration, report: &mut Examinatio
         report.set_metric(format_smolstr!("{name}_longest_outage_ms"), length.as_secs_f64() * 1e3);
         let (start, span) = (text::span(Duration::from_nanos(streak.from)), text::span(length));
         if length >= MIN_NOTABLE && length > overall * 2 {
-            report.add_caveat(format!("No `{name}` succeeded for {span} from {start}, while other operations did."));
+            report.caveats.push(format!("No `{name}` succeeded for {span} from {start}, while other operations did."));
         }
         rows.push(vec![name.to_string(), start, span, streak.requests.to_string()]);
     }

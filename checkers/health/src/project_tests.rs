@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings, Table, text};
+use duress_checker_api::{Checker, Obligation, Reads, Report, Run, Settings, Table, text};
 use duress_core::history::commands::{
     BrokenRollout, CommandRecord, CommandStatus, DroppedRequest, HeldTest, HoldOutcome,
 };
@@ -83,15 +83,11 @@ impl Checker for ProjectTests {
         vec![Obligation::FinalCommands]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let records = CommandRecord::all(run.events);
         let all = final_commands(&records);
         let holds: Vec<HeldTest> = HeldTest::all(run.events).into_iter().map(|(_, hold)| hold).collect();
@@ -120,8 +116,8 @@ impl Checker for ProjectTests {
         failures.extend(dropped_request(run.events, &records));
         failures.extend(broken_rollout(run.events));
         let mut report = match failures.first() {
-            Some(first) => Examination::invalid(NAME, first.summary.clone()).at(Some(first.time)),
-            None => Examination::valid(NAME, self.claim()),
+            Some(first) => Report::invalid(NAME, first.summary.clone()).at(Some(first.time)),
+            None => Report::valid(NAME, self.claim()),
         };
         report.explanation = failures.iter().skip(1).map(|failure| failure.summary.clone()).collect();
         report = report.with_signatures(failures.into_iter().map(|failure| failure.signature).collect());
@@ -131,10 +127,10 @@ impl Checker for ProjectTests {
             report.set_metric("held_and_passed", passed as f64);
         }
         if holds.iter().any(|hold| is_excused(hold.outcome)) {
-            report.add_caveat(describe_holds(&holds));
+            report.caveats.push(describe_holds(&holds));
         }
         for caveat in self.caveats() {
-            report.add_caveat(caveat.to_owned());
+            report.caveats.push(caveat.to_owned());
         }
         report.tables.push(table(&all));
         report.with(Evidence::new(Obligation::FinalCommands, shortfall))

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
+use duress_checker_api::Reads;
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Obligation, Report, Run, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::stats;
@@ -55,15 +56,12 @@ impl Checker for ServiceLevel {
         stated.map(|(limit, _)| Obligation::Limit { name: limit.name.into() }).collect()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
         let service = stats::service(run);
         // For each obligation: the measurement and whether it passes, and the limit as text.
         let mut checks: Vec<(Option<(String, bool)>, String)> = Vec::new();
@@ -93,9 +91,9 @@ impl Checker for ServiceLevel {
         }
         // The cause of an early end, such as a lost host, may have distorted the metrics.
         let mut report = if run.complete && !exceeded.is_empty() {
-            Examination::invalid(self.name(), &summary).with_class(Class::Unavailable).with_kinds(exceeded)
+            Report::invalid(self.name(), &summary).with_class(Class::Unavailable).with_kinds(exceeded)
         } else {
-            Examination::valid(self.name(), if checks.is_empty() { "No limits are set." } else { &summary })
+            Report::valid(self.name(), if checks.is_empty() { "No limits are set." } else { &summary })
         };
         report.cover("limits checked", 0, 0);
         if let Some(share) = service.availability {
@@ -111,6 +109,6 @@ impl Checker for ServiceLevel {
             };
             Evidence::new(obligation, shortfall).with_counts(usize::from(measured.is_some()), 1)
         });
-        evidence.fold(report, Examination::with)
+        evidence.fold(report, Report::with)
     }
 }

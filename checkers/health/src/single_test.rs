@@ -1,7 +1,7 @@
 //! The `commands` checker for a test that runs once, and needs no service.
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings};
+use duress_checker_api::{Checker, Obligation, Reads, Report, Run, Settings};
 use duress_core::history::commands::{CommandRecord, CommandStatus};
 
 use crate::commands::NAME;
@@ -23,17 +23,13 @@ impl Checker for SingleTest {
         vec![Obligation::Drivers]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let undecided = |reason: String| {
-            Examination::valid(NAME, "The test did not fail.").with(Evidence::new(Obligation::Drivers, Some(reason)))
+            Report::valid(NAME, "The test did not fail.").with(Evidence::new(Obligation::Drivers, Some(reason)))
         };
         let Some((ended, record)) = CommandRecord::all(run.events).pop() else {
             return undecided("The test did not run to its end.".into());
@@ -48,13 +44,13 @@ impl Checker for SingleTest {
                         .into(),
                 );
             }
-            CommandStatus::Succeeded => return Examination::valid(NAME, "The test passed.").with(met),
+            CommandStatus::Succeeded => return Report::valid(NAME, "The test passed.").with(met),
             CommandStatus::Failed => ("failure", "failed"),
             CommandStatus::Deadlocked => ("deadlock", "deadlocked, with all threads waiting without a timeout"),
             CommandStatus::TimedOut => ("timeout", "exceeded `workload.within`"),
             _ => return undecided(format!("The test has no result: {description}")),
         };
-        Examination::invalid(NAME, format!("The test {event}: {description}"))
+        Report::invalid(NAME, format!("The test {event}: {description}"))
             .with(met)
             .with_signatures(vec![signature.to_owned()])
             .at(Some(ended))

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use duress_checker_api::Reads;
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, Table, text};
+use duress_checker_api::{Checker, Class, Obligation, Report, Run, RunView, Settings, Table, text};
 use duress_core::history::commands::{CommandKind, CommandRecord};
-use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Outcome, Phase, Time};
 use smol_str::{SmolStr, format_smolstr};
 
@@ -48,19 +48,16 @@ impl Checker for Stats {
         vec![min_ok()]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
     fn is_linear(&self) -> bool {
         true
     }
 
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+    fn reads(&self) -> Reads {
+        Reads::Packed
+    }
+
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
         let main = main_phase(run);
         let totals = Totals::new(run, main);
         let (kinds, throughput) = (&totals.functions, totals.throughput);
@@ -94,7 +91,7 @@ impl Checker for Stats {
             format!("{problem}; a verdict needs at least {needed}.")
         });
         let mut report = if has_only_commands {
-            Examination::valid(self.name(), format!("{ok} of {} succeeded.", text::count(total, "command")))
+            Report::valid(self.name(), format!("{ok} of {} succeeded.", text::count(total, "command")))
         } else {
             // Maelstrom defines availability differently, and has its own checker for it.
             let share = availability
@@ -110,7 +107,7 @@ impl Checker for Stats {
                 format!("; decided in {mean:.1} rounds on average, {max} at most")
             });
             let all = text::count(total, "operation");
-            Examination::valid(
+            Report::valid(
                 self.name(),
                 format!("{ok} of {all} succeeded, {throughput:.0} per second{each}{took}{share}."),
             )
@@ -143,16 +140,16 @@ impl Checker for Stats {
         for (node, share) in &availability.by_node {
             report.set_metric(format_smolstr!("availability_{node}"), *share);
         }
-        let Report { tables, figures, .. } = &mut *report;
-        tables.push(operations_table(kinds, figures));
+        let Report { tables, metrics, .. } = &mut report;
+        tables.push(operations_table(kinds, metrics));
         tables.extend(errors_table(&totals));
         tables.extend(frequent_errors::table(run, &totals.attempts));
         tables.extend(availability_table(run, &totals, &availability));
         let outages = Outages::new(&load);
-        tables.extend(outages.outage_table(run, main, figures));
-        tables.extend(outages.reliability_table(figures));
-        tables.extend(recovery_table(&recoveries, figures));
-        tables.extend(measurements::table(run, figures));
+        tables.extend(outages.outage_table(run, main, metrics));
+        tables.extend(outages.reliability_table(metrics));
+        tables.extend(recovery_table(&recoveries, metrics));
+        tables.extend(measurements::table(run, metrics));
         partial_outages::report(&load, longest_outage, &mut report);
         for never in recoveries.iter().filter(|recovery| recovery.duration.is_none()) {
             report.explanation.push(format!("No operation succeeded after {} ({}).", never.after, never.at));
@@ -344,9 +341,8 @@ struct Recovery {
 /// first completion of an operation that was invoked after that moment and succeeded.
 fn recoveries(run: &RunView<'_>) -> Vec<Recovery> {
     let recovery = |after: String, at: Time, last: bool| Recovery { after, at, duration: None, last };
-    let healed = run.faults.iter().filter_map(|fault| {
-        Some(recovery(format!("the end of {}", standard_description(&fault.what)), fault.end?, false))
-    });
+    let healed =
+        run.faults.iter().filter_map(|fault| Some(recovery(format!("the end of {}", fault.what), fault.end?, false)));
     let last = run.phase_start(Phase::Recovery).map(|at| recovery("healing all faults".into(), at, true));
     let mut found: Vec<Recovery> = healed.chain(last).collect();
     let mut latest_first: Vec<&mut Recovery> = found.iter_mut().collect();

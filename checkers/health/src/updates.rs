@@ -1,7 +1,8 @@
 //! Checks that a workload's operations took effect. A target that never acknowledged an update has nothing to lose, and
 //! an operation that never succeeds exercises nothing.
 
-use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::Reads;
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Obligation, Report, Run, RunView, Settings, stored_keys, text};
 use duress_core::history::{Function, OpRef, OperationRef, Outcome};
 use duress_core::plugin::WorkloadScope;
@@ -41,8 +42,8 @@ impl Updates {
             // The register and watch workloads record a deletion as a write of nil.
             (names.contains(&op.name()) || (names == ["delete"] && *op.f == Function::Write && op.value.is_nil()))
                 && !op.is_probe()
-                && self.scope.contains_ref(op)
-                && (*op.f != Function::Txn || self.updates.is_empty() || stored_keys::written_ref(op).next().is_some())
+                && self.scope.contains(op)
+                && (*op.f != Function::Txn || self.updates.is_empty() || stored_keys::written(op).next().is_some())
         };
         run.operations().filter(move |operation| counts(operation.op))
     }
@@ -61,15 +62,12 @@ impl Checker for Updates {
         self.any_update().into_iter().chain(self.required.iter().map(|function| self.each(function))).collect()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
         let any_update = self.any_update().map(|obligation| {
             let shortfall = failures(self.attempts(run, &self.updates))
                 .map(|detail| format!("No update of the {} workload succeeded: {detail}.", self.scope.workload));
@@ -81,7 +79,7 @@ impl Checker for Updates {
             let shortfall = shortfall.map(|detail| format!("No `{function}` succeeded: {detail}."));
             Evidence::new(self.each(function), shortfall)
         });
-        any_update.into_iter().chain(each).fold(Examination::silent(self.name()), Examination::with)
+        any_update.into_iter().chain(each).fold(Report::silent(self.name()), Report::with)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use duress_checker_api::{AnomalyKind, Class, Deadline, Examination, Limit, Table, Verdict, text};
+use duress_checker_api::{AnomalyKind, Class, Deadline, Limit, Report, Table, Verdict, text};
 
 /// Maximum number of violations listed.
 const MAX_LISTED: usize = 5;
@@ -33,7 +33,7 @@ pub(crate) struct Findings {
     /// How often each kind of anomaly occurs.
     pub(crate) anomalies: Vec<(AnomalyKind, usize)>,
     pub(crate) tables: Vec<Table>,
-    /// Arguments for [`Examination::cover`].
+    /// Arguments for [`Report::cover`].
     pub(crate) coverage: Vec<(&'static str, usize, usize)>,
     /// The budget limit that ended the check early.
     pub(crate) limit: Option<Limit>,
@@ -103,11 +103,11 @@ impl Findings {
     }
 
     /// Builds the report for the checker `name`.
-    pub(crate) fn report(self, name: &str) -> Examination {
+    pub(crate) fn report(self, name: &str) -> Report {
         let mut report = match (self.violations.first(), self.unknown_reasons.first()) {
-            (Some(first), _) => Examination::invalid(name, first.summary.clone()),
-            (None, Some(reason)) => Examination::unknown(name, Class::Inconclusive, reason.clone()),
-            (None, None) => Examination::valid(name, self.valid_summary),
+            (Some(first), _) => Report::invalid(name, first.summary.clone()),
+            (None, Some(reason)) => Report::unknown(name, Class::Inconclusive, reason.clone()),
+            (None, None) => Report::valid(name, self.valid_summary),
         };
         if let Some(first) = self.violations.first() {
             report.core.clone_from(&first.core);

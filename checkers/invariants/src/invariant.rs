@@ -1,7 +1,7 @@
 //! Adapts a checking function to the checker trait.
 
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{Checker, Examination, Initial, Reads, Report, Run, Settings, Verdict, excerpt, recovery};
+use duress_checker_api::{Checker, Initial, Reads, Report, Run, Settings, Verdict, excerpt, recovery};
 use duress_core::history::{Operation, Phase};
 
 use crate::findings::Findings;
@@ -67,7 +67,7 @@ impl Checker for InvariantChecker {
         self.description
     }
 
-    fn heeds(&self, initial: &Initial) -> bool {
+    fn supports(&self, initial: &Initial) -> bool {
         match initial {
             Initial::Usual => true,
             Initial::Any => SUPPORT_ANY_INITIAL.contains(&self.name),
@@ -75,15 +75,11 @@ impl Checker for InvariantChecker {
         }
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Workload
     }
 
-    fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
+    fn check(&self, history: &Run<'_>, settings: &Settings) -> Report {
         let property = match self.name {
             "set-final" | "set-full" | "total-queue" | "exactly-once-queue" | "kafka" => Property::NoLoss,
             "pn-counter" if history.phase_start(Phase::Final).is_none() => Property::Convergence,
@@ -106,9 +102,8 @@ impl Checker for InvariantChecker {
                     let unseen = history.excerpt && needs_full_history && report.verdict == Verdict::Invalid;
                     if unseen { excerpt::withhold(report, "operations") } else { report }
                 }
-                Err(UnsupportedInput { location, reason }) => Examination::unsupported(self.name, &location, &reason),
+                Err(UnsupportedInput { location, reason }) => Report::unsupported(self.name, &location, &reason),
             }
         })
-        .with_input(self.name())
     }
 }

@@ -50,10 +50,10 @@ fn main() {
         let begun = Instant::now();
         for _ in 0..if request.operations > 10_000 { 3 } else { 20 } {
             let (start, spent) = (Instant::now(), cpu_time());
-            let report = model.judge(&Run::imported(&generated.history), &Settings::default());
+            let report = model.check(&Run::imported(&generated.history), &Settings::default());
             best = best.min(start.elapsed());
             processor = processor.min(cpu_time() - spent);
-            let unsearched = report.figures.get("parts_monitored").copied().unwrap_or_default();
+            let unsearched = report.metrics.get("parts_monitored").copied().unwrap_or_default();
             verdict = format!(
                 "{} ({:?}), {unsearched} parts without a search, core {}",
                 report.verdict,

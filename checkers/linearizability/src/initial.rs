@@ -1,7 +1,9 @@
 //! Binds a checker to the initial state that a scenario gives.
 
+use duress_checker_api::Reads;
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Checker, Examination, Initial, Report, Run, RunView, Settings};
+use duress_checker_api::run_checker;
+use duress_checker_api::{Checker, Initial, Report, Run, Settings};
 use duress_core::plugin::Opts;
 
 /// A checker with a configured initial state.
@@ -25,21 +27,18 @@ impl Checker for WithInitial {
         self.checker.about()
     }
 
-    fn heeds(&self, _: &Initial) -> bool {
+    fn supports(&self, _: &Initial) -> bool {
         true
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        let run = &run.view();
         // An initial state in the settings comes from the command line and overrides the scenario's.
         let initial = if settings.initial == Initial::Usual { &self.initial } else { &settings.initial };
-        self.checker.examine_view(run, &Settings { initial: initial.clone(), ..settings.clone() })
+        run_checker(&*self.checker, run, &Settings { initial: initial.clone(), ..settings.clone() })
     }
 }

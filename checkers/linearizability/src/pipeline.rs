@@ -6,9 +6,7 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{
-    AnomalyKind, Class, DeadEnd, Deadline, Examination, Limit, Settings, Verdict, coverage, text,
-};
+use duress_checker_api::{AnomalyKind, Class, DeadEnd, Deadline, Limit, Report, Settings, Verdict, coverage, text};
 use rayon::prelude::*;
 
 use crate::search::Outcome;
@@ -136,34 +134,34 @@ impl PartitionTotals {
         self.completed - self.undecided.iter().map(|(_, unchecked)| unchecked).sum::<usize>()
     }
 
-    pub(crate) fn report(&self, checker: &str, wording: Wording) -> Examination {
+    pub(crate) fn report(&self, checker: &str, wording: Wording) -> Report {
         let registers = matches!(wording, Wording::Registers).then(|| text::count(self.partitions, "register"));
         if !self.undecided.is_empty() {
             let open = registers.map_or(String::new(), |all| format!("; {} of {all} undecided", self.undecided.len()));
             let progress = format!("valid up to operation {} of {}{open}", self.checked(), self.completed);
             let mut report =
-                Examination::budget_exhausted(checker, self.undecided.iter().map(|(limit, _)| *limit), &progress);
+                Report::budget_exhausted(checker, self.undecided.iter().map(|(limit, _)| *limit), &progress);
             report.cover(coverage::OPERATIONS, self.checked(), self.completed);
             return report;
         }
         if self.completed == 0 {
             let reason =
                 registers.map_or("no operation has a usable result", |_| "no operation on a register succeeded");
-            return Examination::unknown(checker, Class::Inconclusive, format!("Nothing to check: {reason}."));
+            return Report::unknown(checker, Class::Inconclusive, format!("Nothing to check: {reason}."));
         }
         if !self.observed {
-            return Examination::no_observations(checker);
+            return Report::no_observations(checker);
         }
         let on = registers.map_or(String::new(), |all| format!(" on {all}"));
         let (operations, are) =
             (text::count(self.completed, "operation"), text::pluralize(self.completed, "is", "are"));
-        Examination::valid(checker, format!("{operations}{on} {are} linearizable."))
+        Report::valid(checker, format!("{operations}{on} {are} linearizable."))
     }
 }
 
 /// The report on a history, and the results behind it.
 pub(crate) struct PipelineResult {
-    pub(crate) report: Examination,
+    pub(crate) report: Report,
     pub(crate) totals: PartitionTotals,
     /// The invalid partitions, in the order in which they failed.
     pub(crate) invalid: Vec<usize>,
@@ -216,7 +214,7 @@ pub(crate) fn check(
             "The operations{suffix} are not linearizable from the default initial state, and {checker} cannot try \
              other initial states; set --initial."
         );
-        Examination::unknown(checker, Class::Inconclusive, summary)
+        Report::unknown(checker, Class::Inconclusive, summary)
     } else {
         totals.report(checker, wording).with_explanation(progress)
     };
@@ -271,7 +269,7 @@ fn violation(
     invalid: &[usize],
     answers: &[PartitionVerdict],
     limits: PartitionLimits,
-) -> Examination {
+) -> Report {
     let (explained, named) = invalid.split_at(invalid.len().min(MAX_EXPLAINED));
     let found: Vec<RenderedViolation> =
         explained.par_iter().map(|partition| history.explain(*partition, &answers[*partition], limits)).collect();
@@ -288,7 +286,7 @@ fn violation(
         _ => format!("{} of {} not linearizable: {}", invalid.len(), text::count(count, noun), first.sentence),
     };
     let confirmed = first.has_order == Some(false);
-    let mut report = Examination::invalid(checker, summary).with_kind(NO_ORDER);
+    let mut report = Report::invalid(checker, summary).with_kind(NO_ORDER);
     for (at, one) in found.into_iter().enumerate() {
         match at {
             0 => (report.core, report.orders) = (one.operations, one.orders),
@@ -306,16 +304,16 @@ fn violation(
     report
 }
 
-fn note_certified(report: &mut Examination, confirmed: bool) {
+fn note_certified(report: &mut Report, confirmed: bool) {
     report.set_metric("certified", f64::from(u8::from(confirmed)));
     if !confirmed {
         report.explanation.push("Not certified: the verifier did not finish within the budget.".into());
     }
 }
 
-fn contradiction(checker: &str, reason: &str) -> Examination {
+fn contradiction(checker: &str, reason: &str) -> Report {
     let mut report =
-        Examination::unknown(checker, Class::Infrastructure, format!("The checker contradicts itself: {reason}."));
+        Report::unknown(checker, Class::Infrastructure, format!("The checker contradicts itself: {reason}."));
     report.explanation.push("This is a bug in Duress; the history may be valid or invalid.".into());
     report
 }

@@ -82,7 +82,7 @@ impl ScenarioArgs {
             workload: self.workload.clone(),
             faults: self.faults.as_ref().map(|kinds| kinds.join(",")),
             checkers: self.checkers.as_ref().map(|names| names.join(",")),
-            time: time.map(str::to_string),
+            duration: time.map(str::to_string),
             nodes: self.nodes.clone(),
             concurrency: self.concurrency.clone(),
             rate: self.rate.clone(),

@@ -64,12 +64,12 @@ pub(crate) struct ClockArgs {
     /// Reset the clocks after this time, or when this command exits or is killed; until then, --tree also skews new
     /// descendants
     #[arg(long = "for", value_name = "DURATION", value_parser = duration::read)]
-    pub(crate) lasts: Option<Duration>,
+    pub(crate) duration: Option<Duration>,
     /// Hold the skew on behalf of the parent process, while the parent is alive
-    #[arg(long = "kept", hide = true, requires = "lasts")]
+    #[arg(long = "kept", hide = true, requires = "duration")]
     pub(crate) for_parent: bool,
     /// Supervise the clock of a host for the run that started this process
-    #[arg(long, hide = true, conflicts_with_all = ["change", "lasts", "tree"])]
+    #[arg(long, hide = true, conflicts_with_all = ["change", "duration", "tree"])]
     pub(crate) supervise: bool,
     /// Print the state as JSON
     #[arg(long)]
@@ -150,7 +150,7 @@ pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
     let selection =
         Selection { pid: args.pid, tree: args.tree, clocks, on_state: &|pid, state| show(args, pid, state) };
     let Some(change) = args.change() else {
-        if args.lasts.is_some() {
+        if args.duration.is_some() {
             return Err(Failure::Usage("--for needs a change: --jump, --rate, --strobe or --freeze".into()));
         }
         clock_skew::inspect(&selection)?;
@@ -160,12 +160,12 @@ pub(crate) fn run(args: &ClockArgs) -> Result<ExitCode, Failure> {
         // A closed stream must not prevent the change.
         let _ = writeln!(std::io::stderr(), "{DEADLINE_WARNING}");
     }
-    match args.lasts.filter(|_| change != Change::Reset) {
+    match args.duration.filter(|_| change != Change::Reset) {
         Some(_) if !args.for_parent => {
             let arguments: Vec<_> = std::env::args_os().skip(1).chain(["--kept".into()]).collect();
             clock_skew::hold_in_child(&selection, &arguments).map(ExitCode::from)
         }
-        lasts => clock_skew::hold(&selection, change, lasts).map(|()| ExitCode::SUCCESS),
+        duration => clock_skew::hold(&selection, change, duration).map(|()| ExitCode::SUCCESS),
     }
 }
 

@@ -65,7 +65,7 @@ pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure>
     }
     let progress = Progress::default();
     // A long-running cluster has no planned duration.
-    let time = args.hand.is_none().then_some(controller.scenario().time);
+    let time = args.hand.is_none().then_some(controller.scenario().duration);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -86,11 +86,11 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], 
         Command::Exec(args) => cluster::exec::exec(args),
         Command::Fault(command) => cluster::fault::faults(command),
         Command::Heal(args) => cluster::heal::heal(args),
-        Command::Kill(fault_args) => cluster::fault::inject_on_hosts(Kind::Crash, fault_args),
+        Command::Kill(fault_args) => cluster::fault::inject_on_hosts(Kind::Kill, fault_args),
         Command::Pause(fault_args) => cluster::fault::inject_on_hosts(Kind::Pause, fault_args),
         Command::Power(fault_args) => cluster::fault::inject_on_hosts(Kind::PowerLoss, fault_args),
         Command::Restart(node) => {
-            let kinds = [Kind::Crash, Kind::PowerLoss, Kind::Wipe, Kind::Restore, Kind::RemoveNode];
+            let kinds = [Kind::Kill, Kind::PowerLoss, Kind::Wipe, Kind::Restore, Kind::RemoveNode];
             cluster::heal::heal_node(&kinds, node)
         }
         Command::Leave(args) => cluster::membership::leave(args),

@@ -114,7 +114,7 @@ pub(crate) fn description(name: &str) -> Option<String> {
     let plugins = engine().definitions();
     let find_in = |section_name: &&str| {
         let list = section(section_name, &plugins);
-        let row = list.rows.iter().find(|row| row[0] == name || list.name(row) == name)?;
+        let row = list.rows.iter().find(|row| row[0] == name || row[0] == name)?;
         Some(format!("{}: {}.", list.title.split(" (").next().unwrap_or_default(), row[1]))
     };
     ["faults", "selectors", "grudges", "checkers", "models"].iter().find_map(find_in)
@@ -128,8 +128,6 @@ struct List {
     /// The number of leading columns in text output.
     text_columns: usize,
     rows: Vec<Vec<String>>,
-    /// Maps a row's released name, which JSON keeps, to the standard spelling for text.
-    standard_name: fn(&str) -> Option<&'static str>,
 }
 
 impl List {
@@ -138,13 +136,7 @@ impl List {
         columns: &'static [&'static str; N],
         rows: impl Iterator<Item = [String; N]>,
     ) -> List {
-        List {
-            title: title.into(),
-            columns,
-            text_columns: N,
-            rows: rows.map(Vec::from).collect(),
-            standard_name: |_| None,
-        }
+        List { title: title.into(), columns, text_columns: N, rows: rows.map(Vec::from).collect() }
     }
 
     /// A list whose columns after the name and description appear only in JSON.
@@ -156,17 +148,12 @@ impl List {
         List { text_columns: 2, ..List::new(title, columns, rows) }
     }
 
-    /// The first column of a row in text output.
-    fn name<'a>(&self, row: &'a [String]) -> &'a str {
-        (self.standard_name)(&row[0]).unwrap_or(&row[0])
-    }
-
     /// Renders two aligned columns, with any further column on a line of its own. The console wraps long lines.
     fn text(&self) -> String {
-        let width = self.rows.iter().map(|row| self.name(row).chars().count()).max().unwrap_or_default();
+        let width = self.rows.iter().map(|row| row[0].chars().count()).max().unwrap_or_default();
         let mut lines = vec![self.title.clone()];
         for row in &self.rows {
-            lines.push(format!("  {:<width$}  {}", self.name(row), row[1]));
+            lines.push(format!("  {:<width$}  {}", row[0], row[1]));
             lines.extend(row[2..self.text_columns].iter().map(|cell| format!("      {cell}")));
         }
         lines.iter().map(|line| line.trim_end()).collect::<Vec<_>>().join("\n")
@@ -231,24 +218,15 @@ fn section(section_name: &str, plugins: &PluginCatalog<'_>) -> List {
                 [kind.name().to_owned(), (*description).to_owned(), takes, shown]
             });
             let title = "Faults (--faults, hunt --also, or `faults` in a scenario)";
-            List {
-                standard_name: |name| Kind::named(name).map(Kind::standard_name),
-                ..List::with_json_columns(title, &["name", "about", "takes", "shown_by"], all)
-            }
+            List::with_json_columns(title, &["name", "about", "takes", "shown_by"], all)
         }
         "grudges" => {
             let all = Grudge::ALL.iter().map(|(grudge, description)| (grudge.name(), *description));
-            List {
-                standard_name: |name| Grudge::named(name).map(|grudge| grudge.standard_name()),
-                ..List::new("Grudges (the links that a network fault affects)", NAMED, all.map(row))
-            }
+            List::new("Grudges (the links that a network fault affects)", NAMED, all.map(row))
         }
         "selectors" => {
             let all = Selector::ALL.iter().map(|(selector, description)| (selector.name(), *description));
-            List {
-                standard_name: |name| Selector::named(name).map(|selector| selector.standard_name()),
-                ..List::new("Selectors (the hosts that a fault affects)", NAMED, all.map(row))
-            }
+            List::new("Selectors (the hosts that a fault affects)", NAMED, all.map(row))
         }
         "checkers" => List::new("Checkers (--checkers)", NAMED, checkers().map(row)),
         "models" => {

@@ -44,7 +44,7 @@ pub(crate) fn publish(args: &ReportArgs, reports: &[CiRun], json: bool) -> bool 
 /// The counterexample and every checker's metrics, for `check --explain`.
 fn explanation(checked: &RunResults) -> String {
     let mut lines = steps(checked);
-    for report in checked.results.reports.iter().filter(|report| !report.figures.is_empty()) {
+    for report in checked.results.reports.iter().filter(|report| !order::metrics(report).is_empty()) {
         lines.push(format!("Metrics ({})", report.checker));
         lines.extend(order::metrics(report).iter().map(|(name, value)| format!("  {name:<28} {value}")));
     }

@@ -135,7 +135,7 @@ fn capabilities(backend: &dyn Backend, scenario: &Scenario) -> String {
     let kinds: BTreeSet<Kind> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();
     let mut line = format!("Backend {}: supports all faults of this scenario", backend.name());
     if !kinds.is_empty() {
-        line += &format!(" ({})", kinds.iter().map(|kind| kind.standard_name()).collect::<Vec<_>>().join(", "));
+        line += &format!(" ({})", kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", "));
     }
     for family in FaultFamily::ALL {
         let needed = kinds.iter().any(|kind| duress_real_run::families_of(*kind).contains(&family));

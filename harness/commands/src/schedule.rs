@@ -70,7 +70,7 @@ fn table(rows: &[(&TimedFault, Option<Duration>)]) -> String {
             timed.number.to_string(),
             describe_start(timed, *earliest),
             describe_duration(timed),
-            format!("{:#}", timed.fault),
+            timed.fault.to_string(),
         ]);
     }
     terminal::rendered(builder, console::options())
@@ -82,25 +82,25 @@ fn describe_start(timed: &TimedFault, earliest: Option<Duration>) -> String {
     let delay = if timed.at.is_zero() { String::new() } else { format!(" + {}", rounded(timed.at)) };
     match (trigger, earliest) {
         (_, Some(earliest)) if trigger.awaited().is_some() => {
-            format!("{trigger:#}{delay} ({} at the earliest)", rounded(earliest))
+            format!("{trigger}{delay} ({} at the earliest)", rounded(earliest))
         }
-        _ => format!("{trigger:#}{delay}"),
+        _ => format!("{trigger}{delay}"),
     }
 }
 
 fn describe_duration(timed: &TimedFault) -> String {
     if timed.is_permanent() && timed.fault.kind() != Kind::Action {
         "permanent".into()
-    } else if timed.lasts.is_zero() {
+    } else if timed.duration.is_zero() {
         "until done".into()
     } else {
-        rounded(timed.lasts)
+        rounded(timed.duration)
     }
 }
 
 /// Describes the recovery phase.
 fn describe_recovery(scenario: &Scenario, schedule: &Schedule) -> String {
-    let time = format_duration(scenario.time);
+    let time = format_duration(scenario.duration);
     let bound = format_duration(scenario.limits.recovery);
     match (scenario.limits.heal, scenario.target.quorum()) {
         (Some(Heal::Quorum), Some(quorum)) => format!(
@@ -131,7 +131,7 @@ fn as_json(scenario: &Scenario, seed: u64, rows: &[(&TimedFault, Option<Duration
             at_ms: timed.when.is_none().then(|| ms(timed.at)),
             after_ms: timed.when.as_ref().map(|_| ms(timed.at)),
             earliest_ms: earliest.map(ms),
-            lasts_ms: ms(timed.lasts),
+            lasts_ms: ms(timed.duration),
             kind: timed.fault.kind().name().to_string(),
             what: timed.fault.to_string(),
         })
@@ -139,7 +139,7 @@ fn as_json(scenario: &Scenario, seed: u64, rows: &[(&TimedFault, Option<Duration
     json::ScheduleOutput {
         scenario: scenario.name.to_string(),
         seed,
-        time_ms: ms(scenario.time),
+        time_ms: ms(scenario.duration),
         recovery_ms: ms(scenario.limits.recovery),
         healed_first: match scenario.limits.heal {
             Some(Heal::Quorum) => scenario.target.quorum(),

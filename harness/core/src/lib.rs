@@ -4,6 +4,8 @@
 #[doc(hidden)]
 pub mod ddmin;
 pub mod history;
+#[doc(hidden)]
+pub mod migration;
 pub mod plugin;
 pub mod seed;
 #[doc(hidden)]

@@ -80,7 +80,7 @@ impl ScenarioBuilder {
 
     /// Sets the length of the main phase of one run.
     pub fn time(mut self, time: Duration) -> Self {
-        self.options.time = Some(duress_scenario::format_duration(time));
+        self.options.duration = Some(duress_scenario::format_duration(time));
         self
     }
 

@@ -7,7 +7,7 @@
 //! use duress::{HuntOptions, Verdict};
 //! # static TARGETS: duress::Targets = &[];
 //!
-//! let scenario = duress::scenario(TARGETS).nodes(3).faults(&["crash", "pause"]);
+//! let scenario = duress::scenario(TARGETS).nodes(3).faults(&["kill", "pause"]);
 //! let hunt = duress::hunt(&scenario, &HuntOptions::seeds(1_000))?;
 //! assert_eq!(hunt.verdict, Verdict::Valid, "{hunt}");
 //! # Ok::<(), duress::Error>(())

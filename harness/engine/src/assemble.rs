@@ -171,7 +171,7 @@ fn single_generator(
     let size = WorkloadSize {
         nodes: scenario.target.facts().serving_nodes().into(),
         concurrency: part.concurrency().into(),
-        time: if scenario.rounds().count() > 1 { TIME_OF_ROUNDS } else { scenario.time },
+        time: if scenario.rounds().count() > 1 { TIME_OF_ROUNDS } else { scenario.duration },
     };
     let (workload, options) = (configure(engine, part), &part.options);
     let has_program =
@@ -262,7 +262,7 @@ fn manual_checkers(engine: &Engine, scenario: &Scenario, is_used: impl Fn(&[&str
         if is_used(&functions) {
             let own = one.checkers_for(scenario.target.facts()).into_iter();
             all.extend(own.map(|checker| {
-                Box::new(FilteredChecker { judge: checker, functions: functions.clone() }) as Box<dyn Checker>
+                Box::new(FilteredChecker { checker: checker, functions: functions.clone() }) as Box<dyn Checker>
             }));
         }
     }

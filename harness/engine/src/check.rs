@@ -15,16 +15,19 @@ use std::io::BufReader;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::Report;
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Class, Decision, Obligation, Results, Run, RunView, Settings, decide, over_budget};
 use duress_core::history::Event;
 use duress_core::history::jsonl::{self, ReadError, StoredHistory};
 use duress_core::history::packed::PackedRun;
+use duress_core::migration;
 use duress_explain::Explanation;
 pub use duress_hunt::budget_of;
 use duress_scenario::Scenario;
 use duress_secrets::Mask;
 use duress_stream::EventStream;
+use serde::Deserialize;
 
 #[cfg(feature = "run")]
 pub(crate) use self::explanation::violation_time;
@@ -37,6 +40,7 @@ pub(crate) use self::masking::masked;
 pub use self::recheck::{CheckedRun, check_run, check_trusted_run, find_run};
 use crate::assemble::{self, Scope};
 use crate::node_logs::{self, FileCheck, LogOffsets};
+use crate::versioned::Versioned;
 use crate::{Engine, Failure, RunDir, program_sim};
 
 /// A run's history and its decision, whose fields it exposes.
@@ -185,10 +189,10 @@ fn check_in_scope(
     files.extend(workers::examine(directory, &run));
     files.extend(early_end.map(|report| {
         let evidence = Evidence::new(Obligation::Recovery, Some(report.summary.clone())).with_class(Class::Unavailable);
-        FileCheck::new(program_sim::CHECKER, Examination::silent(program_sim::CHECKER).with(evidence))
+        FileCheck::new(program_sim::CHECKER, Report::silent(program_sim::CHECKER).with(evidence))
     }));
     let examiner = files.into_iter().fold(examiner, |examiner, check| examiner.with(Box::new(check)));
-    let decision = blame::assign(examiner.decide_view(&run, settings), &run);
+    let decision = blame::assign(examiner.decide(&run, settings), &run);
     let decision = rounds::require_all(decision, &run, scenario);
     drop(run);
     Ok(RunResults::new(directory, mask, decision, facts(directory), history))
@@ -215,7 +219,7 @@ pub(crate) fn has_violation(
         {
             examiner = examiner.with(Box::new(check));
         }
-        rounds::has_new_violation(&examiner.decide_view(&run, &settings), scenario)
+        rounds::has_new_violation(&examiner.decide(&run, &settings), scenario)
     };
     // The lines before a cut can excuse those after it.
     is_violated(searched) && is_violated(&mut LogOffsets::new())
@@ -266,7 +270,7 @@ pub fn recorded(directory: &RunDir) -> Result<Option<RunResults>, Failure> {
 
 /// Writes `results.json`. A full disk or a read-only directory does not change the verdict, so failure is a warning.
 pub fn store(engine: &Engine, directory: &RunDir, decision: &Decision) {
-    let text = serde_json::to_string_pretty(decision).map_err(std::io::Error::from);
+    let text = serde_json::to_string_pretty(&Versioned::new(decision)).map_err(std::io::Error::from);
     if let Err(e) = text.and_then(|text| std::fs::write(directory.results(), text + "\n")) {
         engine.warn(&format!("warning: cannot store the results in {}: {e}", directory.results().display()));
     }
@@ -280,14 +284,21 @@ pub fn stored(directory: &RunDir) -> Option<Results> {
 /// The decision that was stored with a run. Other releases may store only results, or obligations that this one lacks.
 pub fn stored_decision(directory: &RunDir) -> Option<Decision> {
     let bytes = std::fs::read(Some(directory.results()).filter(|file| file.is_file())?).ok()?;
-    serde_json::from_slice(&bytes).or_else(|_| serde_json::from_slice::<Results>(&bytes).map(Decision::from)).ok()
+    parse_results(&bytes).ok()
+}
+
+/// Parses a `results.json`.
+pub fn parse_results(json: &[u8]) -> serde_json::Result<Decision> {
+    let document: serde_json::Value = crate::files::parse_upgraded(json, migration::results::upgrade)?;
+    Decision::deserialize(&document).or_else(|_| Results::deserialize(&document).map(Decision::from))
 }
 
 /// The measurements of a real run. Empty if the run was killed.
 #[cfg(feature = "run")]
 fn facts(directory: &RunDir) -> Vec<(String, String)> {
     let Ok(json) = std::fs::read(directory.run_summary()) else { return Vec::new() };
-    let Ok(ended) = serde_json::from_slice::<duress_real_run::RealRunSummary>(&json) else { return Vec::new() };
+    let summary = crate::files::parse_upgraded(&json, migration::results::upgrade_run_summary);
+    let Ok::<duress_real_run::RealRunSummary, _>(ended) = summary else { return Vec::new() };
     let seconds = |d: std::time::Duration| format!("{:.2} s", d.as_secs_f64());
     let cores = |d: std::time::Duration| d.as_secs_f64() / ended.main.as_secs_f64().max(0.001);
     let routine: [_; ROUTINE_FACTS] = [

@@ -4,8 +4,8 @@
 mod arrivals;
 mod history;
 mod logs;
-mod released;
 mod test_output;
+mod trace;
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Write};
@@ -27,7 +27,7 @@ pub(crate) const WINDOW_FILE: &str = "window.json";
 /// Loads the events of a run. It keeps the last `limit` events of the history, and as many lines of each log.
 pub fn load(directory: &RunDir, run: &PackedRun, mask: &Mask, limit: usize) -> EventStream {
     let (mut events, history_from) = history::events(run, mask, limit);
-    let recorded = recorded(directory).or_else(|| released::read_trace(directory));
+    let recorded = recorded(directory).or_else(|| trace::read(directory));
     let recorded = recorded.unwrap_or_else(|| {
         let (lines, complete_from) = logs::events(directory, run, mask, limit);
         EventStream::new(lines, Recording::Logs, complete_from)

@@ -12,6 +12,7 @@ use std::time::SystemTime;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::Failure;
@@ -50,6 +51,13 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// The value in a regular file of at most 1 MiB. `None` if it is missing or malformed.
 pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Option<T> {
     serde_json::from_slice(&file.is_file().then(|| read(file))?.ok()?).ok()
+}
+
+/// Parses JSON that any release may have stored. `upgrade` is its function in [`duress_core::migration`].
+pub fn parse_upgraded<T: DeserializeOwned>(json: &[u8], upgrade: fn(&mut Value)) -> serde_json::Result<T> {
+    let mut document = serde_json::from_slice(json)?;
+    upgrade(&mut document);
+    serde_json::from_value(document)
 }
 
 /// Writes a JSON file of a run directory.

@@ -61,7 +61,7 @@ pub fn translate(args: &TestOptions) -> Result<(Options, Vec<String>), Failure> 
         target: Some("maelstrom".into()),
         workload: Some(workload.into()),
         faults: faults.is_empty().then(|| "none".into()),
-        time: Some(format!("{}s", args.time_limit)),
+        duration: Some(format!("{}s", args.time_limit)),
         nodes: Some(nodes.to_string()),
         concurrency: Some(clients.to_string()),
         rate: (args.rate > 0.0).then(|| args.rate.to_string()),
@@ -121,7 +121,7 @@ impl Translation<'_> {
         let mut kinds = Vec::new();
         for name in self.args.nemesis.iter().map(|name| name.trim()) {
             let unknown = || Failure::Usage(format!("--nemesis: unknown fault {name:?}; see `duress list faults`"));
-            match Kind::named(if name == "kill" { "crash" } else { name }).ok_or_else(unknown)? {
+            match Kind::named(name).ok_or_else(unknown)? {
                 Kind::Partition if nodes == 1 => self.no_effect(&[("--nemesis partition", true)], "on a single node"),
                 kind if !kinds.contains(&kind) => kinds.push(kind),
                 _ => {}

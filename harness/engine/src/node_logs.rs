@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Checker, Class, Obligation, Reads, Report, Run, Settings};
 use duress_core::history::Phase;
 use duress_health::antithesis::{self, Assertions, Source};
@@ -92,11 +92,11 @@ pub fn list(directory: &RunDir, required: impl IntoIterator<Item = String>) -> V
 #[derive(Clone)]
 pub(crate) struct FileCheck {
     name: &'static str,
-    examination: Examination,
+    examination: Report,
 }
 
 impl FileCheck {
-    pub(crate) fn new(name: &'static str, examination: Examination) -> FileCheck {
+    pub(crate) fn new(name: &'static str, examination: Report) -> FileCheck {
         FileCheck { name, examination }
     }
 }
@@ -114,15 +114,11 @@ impl Checker for FileCheck {
         vec![Obligation::Logs]
     }
 
-    fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
-        self.examination.clone().into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, _: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, _: &Run<'_>, _: &Settings) -> Report {
         self.examination.clone()
     }
 }
@@ -137,7 +133,7 @@ pub(crate) fn examine(
     offsets: &mut LogOffsets,
 ) -> Vec<FileCheck> {
     let logs = search(directory, scenario, run, time, offsets)
-        .unwrap_or_else(|| Examination::silent(log_patterns::NAME).with(Evidence::new(Obligation::Logs, None)));
+        .unwrap_or_else(|| Report::silent(log_patterns::NAME).with(Evidence::new(Obligation::Logs, None)));
     let mut checks = vec![FileCheck::new(log_patterns::NAME, logs.with(output_evidence(run)))];
     checks.extend(assertions(directory, time).map(|all| FileCheck::new(antithesis::NAME, all.examination())));
     checks.extend(liveness::quiescence(run).map(|one| FileCheck::new(liveness::QUIESCENCE, one)));
@@ -198,7 +194,7 @@ fn search(
     run: &Run<'_>,
     time: Duration,
     offsets: &mut LogOffsets,
-) -> Option<Examination> {
+) -> Option<Report> {
     // Every node of a real run has a log by the time that the workload starts, so a missing one was lost.
     let all_started = !directory.is_simulated() && run.phase_start(Phase::Main).is_some();
     let logs = list(directory, scenario.node_names().iter().filter(|_| all_started).map(ToString::to_string));
@@ -210,7 +206,7 @@ fn search(
         Ok(search) => search,
         Err(error) => {
             let evidence = Evidence::new(Obligation::Logs, Some(error)).with_class(Class::Infrastructure);
-            return Some(Examination::silent(log_patterns::NAME).with(evidence));
+            return Some(Report::silent(log_patterns::NAME).with(evidence));
         }
     };
     search.expect_crashes(duress_core::history::admin::ProvokedCrash::all(run.events));

@@ -108,14 +108,13 @@ pub fn describe(scenario: &Scenario) -> String {
     let faults = match &scenario.faults {
         Faults::None => "no faults".to_string(),
         Faults::Planned(plan) => {
-            let kinds: Vec<_> = plan.kinds.iter().map(|kind| kind.standard_name()).collect();
+            let kinds: Vec<_> = plan.kinds.iter().map(|kind| kind.name()).collect();
             format!("faults: {}", kinds.join(", "))
         }
         Faults::Scripted(faults) => match faults.len() {
             0 => "no faults".to_string(),
             _ if scenario.has_default_faults() => {
-                let kinds: Vec<_> =
-                    scenario.target.tolerated_faults().iter().map(|(kind, _)| kind.standard_name()).collect();
+                let kinds: Vec<_> = scenario.target.tolerated_faults().iter().map(|(kind, _)| kind.name()).collect();
                 format!("one fault at a time: {}", kinds.join(", "))
             }
             1 => "one scripted fault".to_string(),
@@ -142,7 +141,7 @@ pub fn describe_with(scenario: &Scenario, faults: &str) -> String {
         count(scenario.workload.concurrency().into(), "client"),
         count(scenario.clients.into(), "host"),
         faults,
-        duress_scenario::format_duration(scenario.time),
+        duress_scenario::format_duration(scenario.duration),
         scenario.seed.unwrap_or_default(),
     )
 }

@@ -3,8 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use duress_checker_api::evidence::{Evidence, Examination};
-use duress_checker_api::{Checker, Obligation, Report, Run, RunView, Settings};
+use duress_checker_api::Reads;
+use duress_checker_api::evidence::Evidence;
+use duress_checker_api::{Checker, Obligation, Report, Run, Settings};
 use duress_core::history::{Completion, Function, Op, Phase, Value};
 use duress_scenario::{Load, Scenario, StepAction};
 use duress_workload_api::{FinalOp, Generator, Next, Slot};
@@ -20,10 +21,10 @@ struct LoadPeriod {
 fn load_periods(scenario: &Scenario) -> Vec<LoadPeriod> {
     let mut changes = vec![(Duration::ZERO, Load::Start)];
     changes.extend(scenario.steps.iter().filter_map(|step| match step.action {
-        StepAction::Load(load) => Some((step.at.min(scenario.time), load)),
+        StepAction::Load(load) => Some((step.at.min(scenario.duration), load)),
         StepAction::Invoke { .. } => None,
     }));
-    changes.push((scenario.time, Load::Stop));
+    changes.push((scenario.duration, Load::Stop));
     let period = |pair: &[(Duration, Load)]| {
         let ((start, load), (end, _)) = (pair[0], pair[1]);
         let rate = match load {
@@ -69,20 +70,17 @@ impl Checker for ScriptedSteps {
         vec![Obligation::Steps]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
         let mut recorded = run.operations().filter(|one| run.phase_at(one.invoked.index as usize) == Phase::Main);
         let invoked = self.0.iter().take_while(|(_, op)| recorded.any(|one| one.op == op.into())).count();
         let missed = self.0.get(invoked);
         let shortfall = missed.map(|(at, op)| format!("The run ended before the step `{op}` (due at {at:?}) started."));
-        Examination::valid(self.name(), "Every scripted operation was invoked.")
+        Report::valid(self.name(), "Every scripted operation was invoked.")
             .with(Evidence::new(Obligation::Steps, shortfall).with_counts(invoked, self.0.len()))
     }
 }
@@ -115,7 +113,7 @@ impl StepGenerator {
         StepGenerator {
             workload,
             periods: load_periods(scenario),
-            end: scenario.time,
+            end: scenario.duration,
             invoked: vec![None; scenario.workload.concurrency().into()],
             script: script.collect(),
             route: (0, 0),

@@ -35,7 +35,7 @@ impl Kind {
             Kind::BlackHole => links(&[LinkFault::BlackHole { above: 576 }]),
             Kind::Reset => links(&[LinkFault::Reset]),
             Kind::Flap => links(&[LinkFault::Flap { every: ms(200) }]),
-            Kind::Crash => hosts(&[HostFault::Kill]),
+            Kind::Kill => hosts(&[HostFault::Kill]),
             Kind::Shutdown => hosts(&[HostFault::Shutdown]),
             Kind::Recreate => hosts(&[HostFault::Recreate]),
             Kind::Byzantine => hosts(&[HostFault::Lie(Share::percent(30)), HostFault::Lie(Share::ALL)]),

@@ -318,7 +318,7 @@ impl HostFault {
     /// The corresponding fault kind.
     pub fn kind(&self) -> Kind {
         match self {
-            HostFault::Kill => Kind::Crash,
+            HostFault::Kill => Kind::Kill,
             HostFault::Shutdown => Kind::Shutdown,
             HostFault::Stop => Kind::Pause,
             HostFault::Suspend => Kind::Suspend,

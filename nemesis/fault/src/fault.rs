@@ -37,7 +37,7 @@ pub enum Fault {
 
 impl Fault {
     /// Nodes are killed, and started again at the fault's end.
-    pub fn crash(selector: Selector) -> Fault {
+    pub fn kill(selector: Selector) -> Fault {
         Fault::Hosts { selector, effect: HostFault::Kill }
     }
 
@@ -120,7 +120,7 @@ impl Fault {
 }
 
 impl fmt::Display for Fault {
-    /// Describes the unresolved fault, as in "crash: primary". `{:#}` gives the standard spellings: "kill: leader".
+    /// Describes the unresolved fault, as in "kill: leader".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Fault::Links { grudge, clients, effect, port } => {

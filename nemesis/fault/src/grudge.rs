@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Host, Selector, spelling};
+use crate::{Host, Selector};
 
 /// The links that a partition cuts. Unless a variant says otherwise, only links between nodes are cut, in both
 /// directions.
@@ -22,9 +22,9 @@ pub enum Grudge {
     /// neighbours on a ring (of three nodes: one link is cut).
     MajoritiesRing,
     /// The leader is isolated from all others.
-    PrimaryAlone,
+    LeaderAlone,
     /// The largest possible minority, including the leader, is split from the rest.
-    PrimaryMinority,
+    LeaderMinority,
     /// Each direction of each link is cut or not, by chance; at least one link is cut in just one
     /// direction.
     RandomAsymmetric,
@@ -62,8 +62,8 @@ impl Grudge {
         (Grudge::BareMajority, "splits the smallest possible majority from the rest"),
         (Grudge::Bridge, "two halves connected only through one node"),
         (Grudge::MajoritiesRing, "every node reaches a different majority"),
-        (Grudge::PrimaryAlone, "isolates the leader from all other nodes"),
-        (Grudge::PrimaryMinority, "puts the leader in the largest possible minority"),
+        (Grudge::LeaderAlone, "isolates the leader from all other nodes"),
+        (Grudge::LeaderMinority, "puts the leader in the largest possible minority"),
         (Grudge::RandomAsymmetric, "cuts random links, some in one direction only"),
         (Grudge::SingleLink, "cuts one link between two nodes"),
         (Grudge::HalfOpen, "cuts one direction of one link between two nodes"),
@@ -79,8 +79,8 @@ impl Grudge {
             Grudge::BareMajority => "bare-majority",
             Grudge::Bridge => "bridge",
             Grudge::MajoritiesRing => "majorities-ring",
-            Grudge::PrimaryAlone => "primary-alone",
-            Grudge::PrimaryMinority => "primary-minority",
+            Grudge::LeaderAlone => "leader-alone",
+            Grudge::LeaderMinority => "leader-minority",
             Grudge::RandomAsymmetric => "random-asymmetric",
             Grudge::SingleLink => "single-link",
             Grudge::HalfOpen => "half-open",
@@ -95,14 +95,8 @@ impl Grudge {
         self.has_sides() || matches!(self, Grudge::SingleLink | Grudge::ClientFromNode)
     }
 
-    /// The name used in documentation and messages, and by `{:#}`. Stored files use [`name`](Self::name).
-    pub fn standard_name(&self) -> &'static str {
-        spelling::standard(self.name())
-    }
-
-    /// Looks up a grudge without parameters by name, in either spelling.
+    /// Looks up a grudge without parameters by name.
     pub fn named(name: &str) -> Option<Grudge> {
-        let name = spelling::released(name);
         Grudge::ALL.iter().map(|(grudge, _)| grudge).find(|grudge| grudge.name() == name).cloned()
     }
 
@@ -111,7 +105,7 @@ impl Grudge {
         match self {
             Grudge::Bridge | Grudge::MajoritiesRing => 3,
             // Two nodes have no minority.
-            Grudge::MajorityMinority | Grudge::BareMajority | Grudge::PrimaryMinority => 3,
+            Grudge::MajorityMinority | Grudge::BareMajority | Grudge::LeaderMinority => 3,
             Grudge::ClientFromNode => 1,
             Grudge::Links { .. } => 0,
             Grudge::Between { groups, .. } => {
@@ -127,26 +121,26 @@ impl Grudge {
     }
 
     /// Whether the grudge requires a target with a leader.
-    pub fn needs_primary(&self) -> bool {
+    pub fn needs_leader(&self) -> bool {
         match self {
-            Grudge::PrimaryAlone | Grudge::PrimaryMinority => true,
-            Grudge::Between { groups, .. } => groups.iter().any(|(a, b)| a.needs_primary() || b.needs_primary()),
-            Grudge::OneWay(inner) => inner.needs_primary(),
+            Grudge::LeaderAlone | Grudge::LeaderMinority => true,
+            Grudge::Between { groups, .. } => groups.iter().any(|(a, b)| a.needs_leader() || b.needs_leader()),
+            Grudge::OneWay(inner) => inner.needs_leader(),
             _ => false,
         }
     }
 
     /// Whether default plans omit the grudge because another one is similar.
     pub(crate) fn is_opt_in(&self) -> bool {
-        matches!(self, Grudge::BareMajority | Grudge::PrimaryMinority | Grudge::HalfOpen)
+        matches!(self, Grudge::BareMajority | Grudge::LeaderMinority | Grudge::HalfOpen)
     }
 
     /// Whether a majority of `nodes` nodes always stays fully connected.
     pub fn leaves_majority(&self, nodes: usize) -> bool {
         let majority = nodes / 2 + 1;
         match self {
-            Grudge::IsolateOne | Grudge::PrimaryAlone | Grudge::SingleLink | Grudge::HalfOpen => nodes > majority,
-            Grudge::MajorityMinority | Grudge::BareMajority | Grudge::PrimaryMinority => nodes > 2,
+            Grudge::IsolateOne | Grudge::LeaderAlone | Grudge::SingleLink | Grudge::HalfOpen => nodes > majority,
+            Grudge::MajorityMinority | Grudge::BareMajority | Grudge::LeaderMinority => nodes > 2,
             Grudge::OneWay(inner) => inner.leaves_majority(nodes),
             Grudge::Halves => nodes % 2 == 1,
             Grudge::Bridge => true,
@@ -166,8 +160,8 @@ impl Grudge {
                 | Grudge::MajorityMinority
                 | Grudge::BareMajority
                 | Grudge::Bridge
-                | Grudge::PrimaryAlone
-                | Grudge::PrimaryMinority
+                | Grudge::LeaderAlone
+                | Grudge::LeaderMinority
         )
     }
 }
@@ -179,14 +173,11 @@ impl fmt::Display for Grudge {
             Grudge::Links { links, one_way } => {
                 links.iter().map(|(from, to)| format!("{from} {} {to}", arrow(*one_way))).collect()
             }
-            Grudge::Between { groups, one_way } if f.alternate() => {
-                groups.iter().map(|(from, to)| format!("{from:#} {} {to:#}", arrow(*one_way))).collect()
-            }
             Grudge::Between { groups, one_way } => {
                 groups.iter().map(|(from, to)| format!("{from} {} {to}", arrow(*one_way))).collect()
             }
             Grudge::OneWay(inner) => return inner.fmt(f).and_then(|()| f.write_str(", one way")),
-            named => return f.write_str(spelling::for_formatter(named.name(), f)),
+            named => return f.write_str(named.name()),
         };
         f.write_str(&links.join(", "))
     }

@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use crate::spelling;
-
 /// The resource that a fault kind affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum On {
@@ -24,7 +22,7 @@ macro_rules! kinds {
             /// Every kind, with a one-line description.
             pub const ALL: &'static [(Kind, &'static str)] = &[$((Kind::$kind, $line),)*];
 
-            /// The short name: `partition`, `crash`, ….
+            /// The short name: `partition`, `kill`, ….
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Kind::$kind => $name,)*
@@ -44,7 +42,7 @@ macro_rules! kinds {
 // The order affects the schedules drawn from a seed, so append new kinds at the end.
 kinds! {
     Partition, Links, "partition", "drops all traffic on the selected links";
-    Crash, Hosts, "crash", "kills nodes with SIGKILL, then restarts them with their data";
+    Kill, Hosts, "kill", "kills nodes with SIGKILL, then restarts them with their data";
     Pause, Hosts, "pause", "pauses hosts with SIGSTOP, then resumes them";
     Delay, Links, "delay", "adds latency and optional jitter to links";
     Loss, Links, "loss", "drops a fraction of frames";
@@ -125,24 +123,14 @@ impl Kind {
         !self.is_admin() || matches!(self, Kind::Wipe | Kind::Restore)
     }
 
-    /// The name used in documentation and messages, and by `{:#}`. Stored files use [`name`](Self::name).
-    pub fn standard_name(self) -> &'static str {
-        spelling::standard(self.name())
-    }
-
-    /// The standard spelling of a kind's name from a history. Other names are returned unchanged.
-    pub fn standardize(name: &str) -> &str {
-        Kind::named(name).map_or(name, |kind| kind.standard_name())
-    }
-
-    /// The kind with this name, in either spelling.
+    /// The kind with this name.
     pub fn named(name: &str) -> Option<Kind> {
-        Kind::ALL.iter().map(|(kind, _)| *kind).find(|kind| kind.name() == spelling::released(name))
+        Kind::ALL.iter().map(|(kind, _)| *kind).find(|kind| kind.name() == name)
     }
 }
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(spelling::for_formatter(self.name(), f))
+        f.write_str(self.name())
     }
 }

@@ -25,7 +25,6 @@ mod schedule;
 mod selector;
 mod share;
 mod skew;
-mod spelling;
 mod trigger;
 mod watcher;
 
@@ -49,7 +48,6 @@ pub use schedule::{Leeway, Schedule, TimedFault};
 pub use selector::Selector;
 pub use share::Share;
 pub use skew::{ClockKind, Skew};
-pub use spelling::{RENAMED, standard_description};
 pub use trigger::{FaultTransition, Trigger, TriggerRole, Window};
 pub use watcher::TriggerWatcher;
 

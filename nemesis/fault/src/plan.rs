@@ -34,7 +34,7 @@ pub struct Plan {
     pub clients: Sides,
     /// The port that link faults are limited to.
     pub port: Option<u16>,
-    pub crash: Vec<Selector>,
+    pub kill: Vec<Selector>,
     pub pause: Vec<Selector>,
     /// The selectors for actions, and for faults that remove a node or destroy its data.
     pub admin_selectors: Vec<Selector>,
@@ -53,7 +53,7 @@ impl Default for Plan {
     /// Partitions, crashes and pauses of 2.5 s every 5 s, in all forms that a cluster must tolerate.
     fn default() -> Plan {
         Plan {
-            kinds: vec![Kind::Partition, Kind::Crash, Kind::Pause],
+            kinds: vec![Kind::Partition, Kind::Kill, Kind::Pause],
             interval: Duration::from_secs(5),
             duration: Duration::from_millis(2500),
             overlap: 1,
@@ -64,10 +64,10 @@ impl Default for Plan {
                 .filter(|grudge| !grudge.is_opt_in())
                 .collect(),
             clients: Sides::Stay,
-            crash: vec![Selector::One, Selector::Minority, Selector::Primary, Selector::Majority, Selector::All],
-            pause: vec![Selector::One, Selector::Minority, Selector::Primary],
-            selectors: vec![Selector::One, Selector::Minority, Selector::Primary, Selector::All],
-            admin_selectors: vec![Selector::One, Selector::Primary],
+            kill: vec![Selector::One, Selector::Minority, Selector::Leader, Selector::Majority, Selector::All],
+            pause: vec![Selector::One, Selector::Minority, Selector::Leader],
+            selectors: vec![Selector::One, Selector::Minority, Selector::Leader, Selector::All],
+            admin_selectors: vec![Selector::One, Selector::Leader],
             spare_nodes: 0,
             has_rollout: false,
             port: None,
@@ -94,14 +94,14 @@ impl Plan {
         let keep = self.keep_majority;
         self.grudges.retain(|grudge| {
             let kept = !keep || grudge.leaves_majority(nodes);
-            nodes >= grudge.min_nodes() && (has_leader || !grudge.needs_primary()) && kept
+            nodes >= grudge.min_nodes() && (has_leader || !grudge.needs_leader()) && kept
         });
         let fits = |selector: &Selector| {
             nodes >= selector.min_nodes()
-                && (has_leader || !selector.needs_primary())
+                && (has_leader || !selector.needs_leader())
                 && (!keep || selector.leaves_majority(nodes))
         };
-        self.crash.retain(fits);
+        self.kill.retain(fits);
         self.pause.retain(fits);
         self.admin_selectors.retain(fits);
         self.selectors.retain(fits);
@@ -137,17 +137,19 @@ impl Plan {
         }
         let different = kinds.chunk_by(|a, b| a == b).count();
         let interval = self.interval.min(total / different as u32);
-        let duration = self.duration.mul_f64(interval.as_secs_f64() / self.interval.as_secs_f64());
-        if interval.is_zero() || duration.is_zero() {
+        let mean_duration = self.duration.mul_f64(interval.as_secs_f64() / self.interval.as_secs_f64());
+        if interval.is_zero() || mean_duration.is_zero() {
             return Schedule::default();
         }
         let slots = u64::try_from(total.as_nanos() / interval.as_nanos()).unwrap_or(u64::MAX).min(MAX_FAULTS);
         let latest = interval.mul_f64(0.9);
         let longest = latest + interval * (self.overlap.max(1) - 1);
         let faults = (0..slots).map(|slot| {
-            let lasts =
-                seed.decide(&[DURATION, slot]).between(duration.mul_f64(0.75), duration.mul_f64(1.25)).min(longest);
-            let starts = seed.decide(&[STARTS, slot]).between(Duration::ZERO, latest.min(longest - lasts));
+            let duration = seed
+                .decide(&[DURATION, slot])
+                .between(mean_duration.mul_f64(0.75), mean_duration.mul_f64(1.25))
+                .min(longest);
+            let starts = seed.decide(&[STARTS, slot]).between(Duration::ZERO, latest.min(longest - duration));
             let (round, choice) = round_robin(seed, &[KINDS], slot, kinds.len());
             let kind = kinds[choice];
             // How often this kind has been drawn: in the rounds before, and in this one.
@@ -159,7 +161,7 @@ impl Plan {
             // working before the first fault and, without overlap, between any two.
             let at = begins + (interval - latest) + starts;
             let leeway = if self.may_retarget(&fault) { Leeway::TimeAndTarget } else { Leeway::Time };
-            TimedFault { leeway, ..TimedFault::fitted(slot + 1, at, lasts, fault) }
+            TimedFault { leeway, ..TimedFault::fitted(slot + 1, at, duration, fault) }
         });
         let mut additions = 0..self.spare_nodes;
         let faults = faults.filter(|timed| timed.fault.kind() != Kind::AddNode || additions.next().is_some());
@@ -201,7 +203,7 @@ impl Plan {
     /// The selectors used for this kind of host fault.
     pub fn victims(&self, kind: Kind) -> &[Selector] {
         match kind {
-            Kind::Crash => &self.crash,
+            Kind::Kill => &self.kill,
             Kind::Pause => &self.pause,
             Kind::AddNode => &[Selector::One],
             Kind::Upgrade if self.has_rollout => &[Selector::All],
@@ -214,9 +216,9 @@ impl Plan {
     /// Whether a fault depends on the leader and the plan also allows its kind on an arbitrary node.
     fn may_retarget(&self, fault: &Fault) -> bool {
         match fault {
-            Fault::Links { grudge, .. } => grudge.needs_primary() && self.grudges.contains(&Grudge::IsolateOne),
+            Fault::Links { grudge, .. } => grudge.needs_leader() && self.grudges.contains(&Grudge::IsolateOne),
             Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } => {
-                selector.needs_primary() && self.victims(fault.kind()).contains(&Selector::One)
+                selector.needs_leader() && self.victims(fault.kind()).contains(&Selector::One)
             }
         }
     }
@@ -250,12 +252,12 @@ impl TimedFault {
     /// A fault of any kind in a slot of a schedule. A permanent one gets no duration, and a restore does not reach back
     /// before the main phase.
     #[doc(hidden)]
-    pub fn fitted(number: u64, at: Duration, lasts: Duration, mut fault: Fault) -> TimedFault {
+    pub fn fitted(number: u64, at: Duration, duration: Duration, mut fault: Fault) -> TimedFault {
         if let Fault::Admin { effect: AdminFault::Data(DataFault::Restore { age }), .. } = &mut fault {
             *age = (*age).min(Duration::from_millis(at.as_millis().max(1) as u64));
         }
         let is_instant = fault.kind().is_permanent() || fault.kind() == Kind::ReplaceNode;
-        TimedFault::new(number, at, if is_instant { Duration::ZERO } else { lasts }, fault)
+        TimedFault::new(number, at, if is_instant { Duration::ZERO } else { duration }, fault)
     }
 }
 

@@ -32,7 +32,7 @@ impl ClusterView {
 /// A fault with concrete targets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvedFault {
-    /// The kind's name: `partition`, `crash`, ….
+    /// The kind's name: `partition`, `kill`, ….
     pub kind: &'static str,
     pub effect: Effect,
     /// A description such as "partition: n1 | n2 n3 (halves)".
@@ -243,7 +243,7 @@ impl Resolver<'_> {
                 }
                 return Ok(hosts.into_iter().collect());
             }
-            Selector::Primary => {
+            Selector::Leader => {
                 return Ok(vec![self.primary().filter(|p| !view.down.contains(p)).ok_or(Unresolvable::NoPrimary)?]);
             }
             Selector::Holder => {
@@ -256,19 +256,19 @@ impl Resolver<'_> {
                 let picked = self.decide(&[PICK]).pick(&up).cloned();
                 return Ok(vec![picked.ok_or(Unresolvable::AllDown)?]);
             }
-            Selector::Backup | Selector::Backups => {
+            Selector::Follower | Selector::Followers => {
                 let primary = self.primary().ok_or(Unresolvable::NoPrimary)?;
                 let mut others = up(&view.nodes);
                 others.retain(|node| *node != primary);
-                if *selector == Selector::Backups && !others.is_empty() {
+                if *selector == Selector::Followers && !others.is_empty() {
                     return Ok(others);
                 }
                 let picked = self.decide(&[PICK]).pick(&others).cloned();
                 return Ok(vec![picked.ok_or(Unresolvable::AllDown)?]);
             }
-            Selector::PrimaryAndBackup => {
-                let mut hosts = self.select(&Selector::Primary)?;
-                hosts.extend(self.select(&Selector::Backup)?);
+            Selector::LeaderAndFollower => {
+                let mut hosts = self.select(&Selector::Leader)?;
+                hosts.extend(self.select(&Selector::Follower)?);
                 hosts.sort();
                 return Ok(hosts);
             }
@@ -311,12 +311,12 @@ impl Resolver<'_> {
                 };
                 Ok(self.sides(order[..first].to_vec(), order[first..].to_vec(), None, name, (clients, one_way)))
             }
-            Grudge::PrimaryAlone => {
+            Grudge::LeaderAlone => {
                 let primary = self.primary().ok_or(Unresolvable::NoPrimary)?;
                 let others = view.nodes.iter().filter(|node| **node != primary).cloned().collect();
                 Ok(self.sides(vec![primary], others, None, name, (clients, one_way)))
             }
-            Grudge::PrimaryMinority => {
+            Grudge::LeaderMinority => {
                 let primary = self.primary().ok_or(Unresolvable::NoPrimary)?;
                 let mut others = self.shuffled(ORDER, &view.nodes);
                 others.retain(|node| *node != primary);

@@ -15,7 +15,7 @@ pub struct TimedFault {
     pub at: Duration,
     /// The time from injection to heal. Zero means no duration, which only [some kinds](crate::Kind::needs_duration)
     /// allow: the fault ends as soon as it is verified.
-    pub lasts: Duration,
+    pub duration: Duration,
     pub fault: Fault,
     /// The trigger to wait for, if any.
     pub when: Option<Trigger>,
@@ -36,14 +36,14 @@ pub enum Leeway {
 
 impl TimedFault {
     /// A fault that waits for no trigger and has no leeway.
-    pub fn new(number: u64, at: Duration, lasts: Duration, fault: Fault) -> TimedFault {
-        TimedFault { number, at, lasts, fault, when: None, leeway: Leeway::None }
+    pub fn new(number: u64, at: Duration, duration: Duration, fault: Fault) -> TimedFault {
+        TimedFault { number, at, duration, fault, when: None, leeway: Leeway::None }
     }
 
     /// Whether the fault is never undone.
     pub fn is_permanent(&self) -> bool {
         let kind = self.fault.kind();
-        kind.is_permanent() || (self.lasts.is_zero() && matches!(kind, Kind::Action | Kind::RemoveNode))
+        kind.is_permanent() || (self.duration.is_zero() && matches!(kind, Kind::Action | Kind::RemoveNode))
     }
 
     /// The shortest time from the start of the main phase, or from the awaited faults, to the injection.
@@ -76,7 +76,7 @@ impl TimedFault {
 
     /// The heal time, relative to the start of the main phase or to the trigger.
     pub fn end(&self) -> Duration {
-        self.at.saturating_add(self.lasts)
+        self.at.saturating_add(self.duration)
     }
 }
 
@@ -130,8 +130,8 @@ impl Schedule {
         while let Some((now, transition, number)) = pending.pop_first() {
             if transition == FaultTransition::Starts {
                 earliest.insert(number, now);
-                let lasts = by_number.get(&number).map_or(Duration::ZERO, |timed| timed.lasts);
-                pending.insert((now.saturating_add(lasts), FaultTransition::Ends, number));
+                let duration = by_number.get(&number).map_or(Duration::ZERO, |timed| timed.duration);
+                pending.insert((now.saturating_add(duration), FaultTransition::Ends, number));
             }
             for fired in watcher.fault(number, transition) {
                 let after = by_number.get(&fired).map_or(Duration::ZERO, |timed| timed.min_wait());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::{Host, spelling};
+use crate::Host;
 
 /// Selects the hosts that a fault affects. Hosts that another fault keeps down are skipped, except by
 /// [`Selector::Names`].
@@ -20,13 +20,13 @@ pub enum Selector {
     /// Every node.
     All,
     /// The leader, according to the observations at injection time.
-    Primary,
+    Leader,
     /// Any one follower.
-    Backup,
+    Follower,
     /// Every follower.
-    Backups,
+    Followers,
     /// The leader and any one follower.
-    PrimaryAndBackup,
+    LeaderAndFollower,
     /// The client host that holds a lock at the moment of injection.
     Holder,
     /// Any one client host.
@@ -42,10 +42,10 @@ impl Selector {
         (Selector::Minority, "the largest possible minority of nodes"),
         (Selector::Majority, "the smallest possible majority of nodes"),
         (Selector::All, "every node"),
-        (Selector::Primary, "the current leader"),
-        (Selector::Backup, "one random follower"),
-        (Selector::Backups, "every follower"),
-        (Selector::PrimaryAndBackup, "the current leader and one random follower"),
+        (Selector::Leader, "the current leader"),
+        (Selector::Follower, "one random follower"),
+        (Selector::Followers, "every follower"),
+        (Selector::LeaderAndFollower, "the current leader and one random follower"),
         (Selector::Holder, "the client host that currently holds a lock"),
         (Selector::Client, "one random client host"),
     ];
@@ -58,30 +58,24 @@ impl Selector {
             Selector::Minority => "minority",
             Selector::Majority => "majority",
             Selector::All => "all",
-            Selector::Primary => "primary",
-            Selector::Backup => "backup",
-            Selector::Backups => "backups",
-            Selector::PrimaryAndBackup => "primary-and-backup",
+            Selector::Leader => "leader",
+            Selector::Follower => "follower",
+            Selector::Followers => "followers",
+            Selector::LeaderAndFollower => "leader-and-follower",
             Selector::Holder => "holder",
             Selector::Client => "client",
             Selector::TriggerNode => "trigger-node",
         }
     }
 
-    /// The name used in documentation and messages, and by `{:#}`. Stored files use [`name`](Self::name).
-    pub fn standard_name(&self) -> &'static str {
-        spelling::standard(self.name())
-    }
-
-    /// Looks up a selector without parameters by name, in either spelling.
+    /// Looks up a selector without parameters by name.
     pub fn named(name: &str) -> Option<Selector> {
-        let name = spelling::released(name);
         Selector::ALL.iter().map(|(selector, _)| selector).find(|selector| selector.name() == name).cloned()
     }
 
     /// Whether the selector requires a target with a leader.
-    pub fn needs_primary(&self) -> bool {
-        matches!(self, Selector::Primary | Selector::Backup | Selector::Backups | Selector::PrimaryAndBackup)
+    pub fn needs_leader(&self) -> bool {
+        matches!(self, Selector::Leader | Selector::Follower | Selector::Followers | Selector::LeaderAndFollower)
     }
 
     /// Whether the selector can choose only nodes.
@@ -93,7 +87,7 @@ impl Selector {
     pub fn min_nodes(&self) -> usize {
         match self {
             Selector::Minority => 3,
-            Selector::Backup | Selector::Backups | Selector::PrimaryAndBackup => 2,
+            Selector::Follower | Selector::Followers | Selector::LeaderAndFollower => 2,
             _ => 1,
         }
     }
@@ -102,9 +96,9 @@ impl Selector {
     pub fn leaves_majority(&self, nodes: usize) -> bool {
         let hit = match self {
             Selector::Names(names) => names.iter().filter(|name| name.starts_with('n')).collect::<BTreeSet<_>>().len(),
-            Selector::One | Selector::Primary | Selector::Backup | Selector::TriggerNode => 1,
-            Selector::Backups => nodes.saturating_sub(1),
-            Selector::PrimaryAndBackup => 2,
+            Selector::One | Selector::Leader | Selector::Follower | Selector::TriggerNode => 1,
+            Selector::Followers => nodes.saturating_sub(1),
+            Selector::LeaderAndFollower => 2,
             Selector::Minority => nodes.saturating_sub(1) / 2,
             Selector::Majority => nodes / 2 + 1,
             Selector::All => nodes,
@@ -118,7 +112,7 @@ impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Selector::Names(names) => f.write_str(&names.join(" ")),
-            other => f.write_str(spelling::for_formatter(other.name(), f)),
+            other => f.write_str(other.name()),
         }
     }
 }

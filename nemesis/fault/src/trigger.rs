@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use smol_str::SmolStr;
 
-use crate::{Host, LogPattern, ProgramEvent, spelling};
+use crate::{Host, LogPattern, ProgramEvent};
 
 /// An event that a fault waits for. Roles, values and operations count from the start of the main phase; all other events
 /// also count while the cluster starts.
@@ -139,10 +139,10 @@ pub enum FaultTransition {
 /// A node role that a trigger can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TriggerRole {
-    /// The leader. Leading a new term counts as becoming primary again.
-    Primary,
+    /// The leader. Leading a new term counts as becoming the leader again.
+    Leader,
     /// A follower.
-    Backup,
+    Follower,
     /// A candidate in an election.
     Candidate,
     /// A node that has started but does not participate yet.
@@ -156,19 +156,19 @@ pub enum TriggerRole {
 impl TriggerRole {
     /// Every role, with a one-line description.
     pub const ALL: &'static [(TriggerRole, &'static str)] = &[
-        (TriggerRole::Primary, "the leader"),
-        (TriggerRole::Backup, "a follower"),
+        (TriggerRole::Leader, "the leader"),
+        (TriggerRole::Follower, "a follower"),
         (TriggerRole::Candidate, "a candidate in an election"),
         (TriggerRole::Recovering, "a node that has started but does not participate yet"),
         (TriggerRole::Replica, "a member of a leaderless system"),
         (TriggerRole::Down, "a node that is not running"),
     ];
 
-    /// The short name: `primary`, `backup`, ….
+    /// The short name: `leader`, `follower`, ….
     pub fn name(self) -> &'static str {
         match self {
-            TriggerRole::Primary => "primary",
-            TriggerRole::Backup => "backup",
+            TriggerRole::Leader => "leader",
+            TriggerRole::Follower => "follower",
             TriggerRole::Candidate => "candidate",
             TriggerRole::Recovering => "recovering",
             TriggerRole::Replica => "replica",
@@ -176,28 +176,28 @@ impl TriggerRole {
         }
     }
 
-    /// The name used in documentation and messages. Stored files use [`name`](Self::name).
-    pub fn standard_name(self) -> &'static str {
-        spelling::standard(self.name())
-    }
-
-    /// Looks up a role by name, in either spelling.
+    /// Looks up a role by name.
     pub fn named(name: &str) -> Option<TriggerRole> {
-        let name = spelling::released(name);
         TriggerRole::ALL.iter().map(|(role, _)| *role).find(|role| role.name() == name)
     }
 
     /// Whether the role exists in a target with a leader (`leads`) or without one.
     pub fn fits(self, leads: bool) -> bool {
         match self {
-            TriggerRole::Primary | TriggerRole::Backup | TriggerRole::Candidate => leads,
+            TriggerRole::Leader | TriggerRole::Follower | TriggerRole::Candidate => leads,
             TriggerRole::Replica => !leads,
             TriggerRole::Recovering | TriggerRole::Down => true,
         }
     }
 
-    pub(crate) fn from_report(role: &str, leads: bool) -> Option<TriggerRole> {
-        if leads { Some(TriggerRole::Primary) } else { TriggerRole::named(role) }
+    /// The role of a node that reports `role` in its own words, which may be those of primary-backup replication.
+    pub fn from_report(role: &str, leads: bool) -> Option<TriggerRole> {
+        match role {
+            _ if leads => Some(TriggerRole::Leader),
+            "primary" => Some(TriggerRole::Leader),
+            "backup" => Some(TriggerRole::Follower),
+            other => TriggerRole::named(other),
+        }
     }
 }
 
@@ -206,7 +206,7 @@ impl fmt::Display for Trigger {
         match self {
             Trigger::Becomes { node, role, nth } => {
                 let node = node.as_deref().unwrap_or("any node");
-                let role = spelling::for_formatter(role.name(), f);
+                let role = role.name();
                 write!(f, "when {node} becomes {role}")?;
                 match nth {
                     0 | 1 => Ok(()),

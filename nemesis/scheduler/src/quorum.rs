@@ -30,7 +30,7 @@ impl QuorumSplit {
         let (healed, unavailable) = (names(&order[..first]), names(&order[first..]));
         let summary = format!("{}, while {} must serve", unavailable.join(" "), healed.join(" "));
         let fault = if seed.decide(&[2]).chance(0.5) {
-            ResolvedFault::on_hosts(Effect::Hosts(HostFault::Kill), unavailable.clone(), format!("crash: {summary}"))
+            ResolvedFault::on_hosts(Effect::Hosts(HostFault::Kill), unavailable.clone(), format!("kill: {summary}"))
         } else {
             let pairs =
                 healed.iter().chain(clients).flat_map(|a| unavailable.iter().map(move |b| (a.clone(), b.clone())));

@@ -103,7 +103,7 @@ pub struct ActiveFault {
     pub healed_at: u64,
     step: Step,
     /// The duration; `None` if the fault stays until it is explicitly healed.
-    lasts: Option<u64>,
+    duration: Option<u64>,
     /// When it is due to be healed. Set when it is applied, if it has a duration.
     due: Option<u64>,
     /// The problems found before injection.
@@ -244,7 +244,7 @@ impl FaultScheduler {
             return None;
         }
         let at = since.max(self.quiet_until.unwrap_or_default()).saturating_add(nanos(timed.at));
-        *state = ScheduleState::Due { at, until: at.saturating_add(nanos(timed.lasts.max(MIN_TARGET_WAIT))) };
+        *state = ScheduleState::Due { at, until: at.saturating_add(nanos(timed.duration.max(MIN_TARGET_WAIT))) };
         // After the main phase, only record that the trigger fired.
         (self.phase != Phase::Ended)
             .then_some(FaultCommand::Wait { at, timer: FaultTimer::Inject { number: timed.number } })
@@ -311,11 +311,11 @@ impl FaultScheduler {
         match resolved {
             Ok(resolved) => {
                 let resolved = ResolvedFault { permanent: timed.is_permanent(), ..resolved };
-                let lasts = Some(nanos(timed.lasts));
+                let duration = Some(nanos(timed.duration));
                 // A plan overlaps faults on purpose, and promises no particular hosts.
                 let skipped = if is_planned { Vec::new() } else { self.skipped_members(timed, &view, &resolved) };
                 self.planned[index].state = ScheduleState::Applied;
-                vec![self.apply(number, resolved, lasts, skipped)]
+                vec![self.apply(number, resolved, duration, skipped)]
             }
             // A primary or a lock holder may appear shortly.
             Err(why) if waits_for_heal || (why.is_transient() && now < until) => {
@@ -335,14 +335,20 @@ impl FaultScheduler {
         }
     }
 
-    fn apply(&mut self, number: u64, resolved: ResolvedFault, lasts: Option<u64>, skipped: Vec<Host>) -> FaultCommand {
-        let is_instant = lasts == Some(0) && resolved.effect.kind().is_admin();
+    fn apply(
+        &mut self,
+        number: u64,
+        resolved: ResolvedFault,
+        duration: Option<u64>,
+        skipped: Vec<Host>,
+    ) -> FaultCommand {
+        let is_instant = duration == Some(0) && resolved.effect.kind().is_admin();
         self.active_faults.push(ActiveFault {
             number,
             resolved: resolved.clone(),
             healed_at: 0,
             step: Step::Applying,
-            lasts: lasts.filter(|_| !is_instant),
+            duration: duration.filter(|_| !is_instant),
             due: None,
             before: Vec::new(),
             skipped,
@@ -401,7 +407,7 @@ impl FaultScheduler {
         let Some(active) = self.at(number, Step::Applying) else { return Vec::new() };
         active.before = before;
         active.step = Step::Applied;
-        active.due = active.lasts.map(|lasts| now.saturating_add(lasts));
+        active.due = active.duration.map(|duration| now.saturating_add(duration));
         let (event, details) = (active.event(Stage::Start), active.details());
         self.update_membership(number, Stage::Start);
         let mut commands = self.on_transition(number, FaultTransition::Starts, now);
@@ -498,9 +504,9 @@ impl FaultScheduler {
     }
 
     /// Adds a fault that is injected now and healed after `lasts`.
-    pub fn add(&mut self, number: u64, fault: Fault, lasts: Duration, now: u64) -> Vec<FaultCommand> {
+    pub fn add(&mut self, number: u64, fault: Fault, duration: Duration, now: u64) -> Vec<FaultCommand> {
         assert!(self.index(number).is_none(), "fault {number} is already scheduled");
-        let timed = TimedFault::new(number, Duration::ZERO, lasts, fault);
+        let timed = TimedFault::new(number, Duration::ZERO, duration, fault);
         let state = ScheduleState::Due { at: now, until: now.saturating_add(nanos(MIN_TARGET_WAIT)) };
         self.planned.push(ScheduledFault::new(timed, state));
         vec![FaultCommand::Observe { number }]
@@ -585,7 +591,7 @@ impl FaultScheduler {
             let why = match (state, &timed.when, last_error) {
                 (ScheduleState::Waiting | ScheduleState::Opening(_) | ScheduleState::Open, Some(trigger), _) => {
                     commands.extend(self.clear_trap(index));
-                    format!("the trigger never fired ({trigger:#})")
+                    format!("the trigger never fired ({trigger})")
                 }
                 (ScheduleState::Due { .. }, ..) if self.is_optional(&self.planned[index]) => continue,
                 (ScheduleState::Due { .. }, _, Some(why)) => why.to_string(),

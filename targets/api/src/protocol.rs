@@ -3,7 +3,7 @@
 //! A [`Machine`] that implements [`Protocol`] runs as a real process, in the simulator and in the model checker. All
 //! three submit [`Op`]s and receive [`Reply`]s.
 
-use std::fmt::{self, Debug};
+use std::fmt::Debug;
 use std::hash::Hash;
 
 use duress_core::history::{Op, Value};
@@ -16,19 +16,12 @@ use crate::client::{Answer, Disposition, Outcome};
 use crate::{Machine, ModelHints, NodeId};
 
 /// The client and sequence number of a request. Retries carry the same pair, so a service can deduplicate them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestOrigin {
     /// The client. Each has at most one request in progress.
     pub client: u64,
     /// Strictly increasing from one request of a client to its next.
     pub sequence: u64,
-}
-
-// Traces print messages with `Debug`, so the output keeps the type's released name.
-impl Debug for RequestOrigin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Asker").field("client", &self.client).field("sequence", &self.sequence).finish()
-    }
 }
 
 /// A machine that is a target.

@@ -18,5 +18,5 @@ pub struct ModelWorkload {
     /// The description of a violation. The clients' history is appended to it.
     pub broken: &'static str,
     /// The checker. Operations are timed hours apart, so every lease has expired by the next one.
-    pub judge: &'static dyn Checker,
+    pub checker: &'static dyn Checker,
 }

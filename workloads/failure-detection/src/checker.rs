@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, FaultSpan, Reads, Report, Run, Settings};
+use duress_checker_api::{AnomalyKind, Checker, Class, FaultSpan, Reads, Report, Run, Settings};
 use duress_core::history::{Outcome, Time, kills, takes_down};
 
 use crate::SUSPECTS;
@@ -49,15 +49,11 @@ impl Checker for Detection {
         "failed nodes are suspected in time, and live nodes are not: suspects -> [names]"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _settings: &Settings) -> Report {
         let deaths: Vec<&FaultSpan> = run.faults.iter().filter(|fault| kills(&fault.kind)).collect();
         let nodes = run.header.iter().flat_map(|header| &header.nodes);
         // A node that is never down and never suspected cannot be part of a violation.
@@ -75,7 +71,7 @@ impl Checker for Detection {
         for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
             if operation.op.name() != SUSPECTS {
                 let summary = format!("{} is not supported by {}.", operation.op, self.name());
-                return Examination::unknown(self.name(), Class::Inconclusive, summary).with_input(self.name());
+                return Report::unknown(self.name(), Class::Inconclusive, summary);
             }
             let (Outcome::Ok, Some(by), Some(completed)) = (operation.outcome, &operation.node, operation.completed)
             else {
@@ -116,13 +112,13 @@ impl Checker for Detection {
         let average = noticed.values().sum::<Duration>().as_secs_f64() * 1e3 / noticed.len().max(1) as f64;
         let counts = format!("{} detected, after {average:.0} ms on average", deaths_noticed(noticed.len()));
         let mut report = match (mistakes.first().or(misses.first()), answers) {
-            (_, 0) => Examination::unknown(self.name(), Class::Inconclusive, "No node reported its suspects."),
-            (None, _) => Examination::valid(self.name(), format!("No live node was suspected; {counts}.")),
+            (_, 0) => Report::unknown(self.name(), Class::Inconclusive, "No node reported its suspects."),
+            (None, _) => Report::valid(self.name(), format!("No live node was suspected; {counts}.")),
             (Some(first), _) => {
                 let all = format!("{} of live nodes; {counts}. {first}", suspicions(mistakes.len()));
                 let mistake = mistakes.first().map(|one| (AnomalyKind::named("false_suspicion"), one.clone()));
                 let miss = misses.first().map(|one| (AnomalyKind::named("missed_failure"), one.clone()));
-                Examination::invalid(self.name(), all).with_kinds(mistake.into_iter().chain(miss))
+                Report::invalid(self.name(), all).with_kinds(mistake.into_iter().chain(miss))
             }
         };
         report.cover("replies checked", answers, answers);
@@ -131,7 +127,7 @@ impl Checker for Detection {
         report.set_metric("mistakes", mistakes.len() as f64);
         report.set_metric("misses", misses.len() as f64);
         report.explanation = mistakes.into_iter().chain(misses).skip(1).take(20).collect();
-        report.with_input(self.name())
+        report
     }
 }
 

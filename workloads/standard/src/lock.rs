@@ -146,7 +146,7 @@ impl Workload for LockWorkload {
             },
             promise: "fencing tokens strictly increase",
             broken: "Fencing tokens do not increase",
-            judge: &MutualExclusion { fencing: false, regrants: false },
+            checker: &MutualExclusion { fencing: false, regrants: false },
         })
     }
 }

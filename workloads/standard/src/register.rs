@@ -182,7 +182,7 @@ impl Workload for RegisterWorkload {
             },
             promise: "the history is linearizable",
             broken: "The history is not linearizable",
-            judge: &Linearizable { model: register::Register(Value::Nil) },
+            checker: &Linearizable { model: register::Register(Value::Nil) },
         })
     }
 }

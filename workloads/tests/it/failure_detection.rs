@@ -30,20 +30,20 @@ fn check(kind: &str, answers: &[(u64, bool)]) -> Report {
     }
     events.sort_by_key(|event| event.time);
     let run = Run::new(&events, false).unwrap();
-    Detection { within: Duration::from_secs(1) }.judge(&run, &Settings::default())
+    Detection { within: Duration::from_secs(1) }.check(&run, &Settings::default())
 }
 
 #[test]
 fn requires_completeness_and_accuracy() {
     let fine =
         check("crash", &[(500, false), (1_400, false), (1_600, true), (2_500, true), (3_500, true), (4_500, false)]);
-    assert_eq!((fine.verdict, fine.figures["detections"], fine.figures["detection-ms"]), (Verdict::Valid, 1.0, 600.0));
+    assert_eq!((fine.verdict, fine.metrics["detections"], fine.metrics["detection-ms"]), (Verdict::Valid, 1.0, 600.0));
     for (answers, metric) in
         [(&[(500, true)][..], "mistakes"), (&[(2_500, false)], "misses"), (&[(1_500, true), (4_500, true)], "mistakes")]
     {
         let report = check("crash", answers);
         assert_eq!(
-            (report.verdict, report.figures[metric]),
+            (report.verdict, report.metrics[metric]),
             (Verdict::Invalid, 1.0),
             "{answers:?}: {}",
             report.summary
@@ -68,7 +68,7 @@ fn a_crash_loop_allows_either_reply() {
 fn suspecting_a_paused_node_is_a_mistake() {
     // A correct reply separates two mistakes.
     let report = check("pause", &[(1_500, true), (1_600, true), (1_700, false), (1_800, true)]);
-    assert_eq!((report.verdict, report.figures["mistakes"]), (Verdict::Invalid, 2.0), "{}", report.summary);
+    assert_eq!((report.verdict, report.metrics["mistakes"]), (Verdict::Invalid, 2.0), "{}", report.summary);
 }
 
 #[test]

@@ -54,7 +54,7 @@ const MODEL: ModelWorkload = ModelWorkload {
     },
     promise: "a read contains the elements acknowledged before it",
     broken: "A read lacks an acknowledged element",
-    judge: &ModelCheck(|run| check(run, true, false)),
+    checker: &ModelCheck(|run| check(run, true, false)),
 };
 
 fn finale(progress: &Progress) -> Vec<FinalOp> {

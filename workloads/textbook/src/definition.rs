@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, Obligation, Reads, Report, Run, Settings, Verdict, examine_workload};
+use duress_checker_api::{Checker, Obligation, Reads, Report, Run, Settings, Verdict, check_workload};
 use duress_core::history::{Completion, Function, Op, Outcome, Value};
 use duress_core::plugin::{Opt, OptionDefault, Opts};
 use duress_core::seed::{Decision, Seed};
@@ -47,20 +47,16 @@ impl Checker for ModelCheck {
         "checks the history of one state of a model"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
-        report(self.name(), run, (self.0)(run)).with_input(self.name())
+    fn check(&self, run: &Run<'_>, _settings: &Settings) -> Report {
+        report(self.name(), run, (self.0)(run))
     }
 }
 
-fn report(checker: &str, run: &Run<'_>, result: Result<Findings, Unreadable>) -> Examination {
+fn report(checker: &str, run: &Run<'_>, result: Result<Findings, Unreadable>) -> Report {
     match result {
         Ok(findings) => findings.into_report(checker, run),
         Err(unreadable) => unreadable.into_report(checker, run),
@@ -212,21 +208,16 @@ impl Checker for PropertyChecker {
         self.definition.description
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, _settings: &Settings) -> Examination {
-        examine_workload(run, |run| {
+    fn check(&self, run: &Run<'_>, _settings: &Settings) -> Report {
+        check_workload(run, |run| {
             let unsupported = run.operations.iter().position(|one| !self.definition.functions.contains(&one.op.name()));
             let check = || (self.check)(run, &self.options);
             report(self.name(), run, unsupported.map_or_else(check, |index| Err(Unreadable(index))))
         })
-        .with_input(self.name())
     }
 }
 
@@ -252,16 +243,12 @@ impl Checker for LimitChecker {
         vec![self.obligation()]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        let report = self.0.examine(run, settings).renamed(self.name());
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        let report = self.0.check(run, settings).renamed(self.name());
         let shortfall = (report.verdict == Verdict::Unknown).then(|| report.summary.clone());
         report.with(Evidence::new(self.obligation(), shortfall))
     }

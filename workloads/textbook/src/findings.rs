@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::{AnomalyKind, Class, Examination, Run, text};
+use duress_checker_api::{AnomalyKind, Class, Report, Run, text};
 use duress_core::history::admin::non_members;
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
@@ -13,9 +13,9 @@ const MAX_DESCRIBED: usize = 8;
 pub(crate) struct Unreadable(pub(crate) usize);
 
 impl Unreadable {
-    pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Examination {
+    pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Report {
         let summary = format!("{} or its result is not supported by {checker}.", run.operations[self.0].op);
-        let mut report = Examination::unknown(checker, Class::Inconclusive, summary);
+        let mut report = Report::unknown(checker, Class::Inconclusive, summary);
         report.core = vec![self.0];
         report
     }
@@ -132,18 +132,16 @@ impl Findings {
         Ok(Findings { conclusion, ..self })
     }
 
-    pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Examination {
+    pub(crate) fn into_report(self, checker: &str, run: &Run<'_>) -> Report {
         let gap = self.gap();
         let mut report = match (self.violations.as_slice(), gap) {
-            ([], None) => Examination::valid(checker, self.conclusion),
+            ([], None) => Report::valid(checker, self.conclusion),
             ([], Some((label, examined, total))) => {
                 let share = if total == 0 { "no".into() } else { format!("only {examined} of {total}") };
-                Examination::unknown(checker, Class::Inconclusive, format!("No verdict: {share} {label}."))
+                Report::unknown(checker, Class::Inconclusive, format!("No verdict: {share} {label}."))
             }
-            ([(only, _)], _) => Examination::invalid(checker, only),
-            ([(first, _), ..], _) => {
-                Examination::invalid(checker, format!("{} violations. {first}", self.violations.len()))
-            }
+            ([(only, _)], _) => Report::invalid(checker, only),
+            ([(first, _), ..], _) => Report::invalid(checker, format!("{} violations. {first}", self.violations.len())),
         };
         report =
             report.with_kinds(self.kinds.into_iter().zip(self.violations.iter().map(|(summary, _)| summary.clone())));

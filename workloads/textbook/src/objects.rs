@@ -46,7 +46,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
             op: |name, _, _| if name == "store" { keyed_op("store", 0, 7) } else { keyed_op("fetch", 0, Value::Nil) },
             promise: "an acknowledged object is found",
             broken: "An acknowledged object was not found",
-            judge: &ModelCheck(|run| check(run, false)),
+            checker: &ModelCheck(|run| check(run, false)),
         })
     },
 };

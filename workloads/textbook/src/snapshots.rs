@@ -33,7 +33,7 @@ pub(crate) static WORKLOAD: Definition = Definition {
             op: |name, _, _| if name == "remit" { op("remit", 1) } else { op("snapshot", Value::Nil) },
             promise: "a snapshot contains all of the money",
             broken: "A snapshot has the wrong total",
-            judge: &ModelCheck(check),
+            checker: &ModelCheck(check),
         })
     },
 };

@@ -1,6 +1,6 @@
 //! Keeps a run from being valid if its options need revisions and its feed has none.
 
-use duress_checker_api::{Checker, Class, Examination, Obligation, Report, Run, Settings};
+use duress_checker_api::{Checker, Class, Obligation, Report, Run, Settings};
 
 use crate::poll::{Batch, WATCH};
 
@@ -23,18 +23,14 @@ impl Checker for HasRevisions {
         Vec::new()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let polls = run.operations.iter().filter(|operation| operation.op.name() == WATCH);
         let mut events = polls.filter_map(|poll| Batch::parse(poll.result.as_ref()?)).flat_map(|batch| batch.events);
         if events.all(|event| event.revision.is_some()) {
-            return Examination::silent(NAME);
+            return Report::silent(NAME);
         }
         let summary = "The feed has no revisions, so `deletes`, `compactions` and `replays` tested nothing. Declare the \
                        `revision` of `watch`, or remove those options.";
-        Examination::unknown(NAME, Class::Inconclusive, summary)
+        Report::unknown(NAME, Class::Inconclusive, summary)
     }
 }

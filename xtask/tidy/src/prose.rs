@@ -1,5 +1,5 @@
 //! Text is for people: no code parses a summary, a description, one of our own messages or a report's metrics. Only
-//! the modules named `released`, which read what earlier releases stored, may. This is a search of the source.
+//! the migrations, which read what earlier releases stored, may. This is a search of the source.
 
 use crate::tokens::{Literal, Token, code_and_literals};
 use crate::workspace::{PACKAGES, assert_none, relative};
@@ -27,10 +27,10 @@ const PARSERS: &[&str] = &[
 /// A searched text of this many words is ours if another literal contains it.
 const MIN_WORDS: usize = 3;
 
+const MIGRATIONS: &str = "harness/core/src/migration";
 /// Permitted findings, by file.
 const EXCEPTIONS: &[(&str, &str)] = &[
     // These only choose the words and the lines to display.
-    ("harness/core/src/history/fault_names.rs", "description"),
     ("harness/engine/hunt/src/totals.rs", "reason"),
     ("harness/engine/explain/src/context.rs", "summary"),
     ("harness/reports/artifacts/src/messages.rs", "description"),
@@ -42,7 +42,7 @@ const LOG_READERS: &[&str] = &["checkers/health/src/log_patterns/"];
 fn parsed_prose(code: &[Token<'_>]) -> Vec<(usize, String)> {
     let finding = |window: &[Token<'_>]| match [0, 1, 2, 3].map(|at| window[at].text) {
         [name, ".", method, "(" | "::"] if PROSE.contains(&name) && PARSERS.contains(&method) => Some(name.to_owned()),
-        ["figures", ".", "contains_key", "("] => Some("figures".to_owned()),
+        ["metrics", ".", "contains_key", "("] => Some("metrics".to_owned()),
         _ => None,
     };
     code.windows(4).filter_map(|window| Some((window[0].line, finding(window)?))).collect()
@@ -65,7 +65,8 @@ fn messages(literals: &[Literal<'_>]) -> String {
 fn only_the_readers_of_old_files_parse_prose() {
     let product = PACKAGES.iter().filter(|package| !package.is_in(&["xtask", "checkers/fixtures"]));
     let trees: Vec<_> = product.map(|package| package.modules()).collect();
-    let modules = trees.iter().flat_map(|tree| tree.modules()).filter(|module| !module.file.ends_with("released.rs"));
+    let modules =
+        trees.iter().flat_map(|tree| tree.modules()).filter(|module| !relative(&module.file).starts_with(MIGRATIONS));
     let files: Vec<_> = modules.map(|module| (relative(&module.file), code_and_literals(&module.source))).collect();
     let messages: String = files.iter().map(|(_, (_, literals))| messages(literals)).collect();
     let mut found = Vec::new();
@@ -88,7 +89,7 @@ fn finds_parsed_prose() {
     for (code, expected) in [
         ("report.summary.split(' ')", 1),
         ("fault.what\n.starts_with(kind)", 1),
-        ("report.figures.contains_key(FLAG)", 1),
+        ("report.metrics.contains_key(FLAG)", 1),
         ("report.summary.push_str(more)", 0),
         (r#"text.contains("storm of system calls")"#, 1),
         (r#"line.contains("Traceback (most recent call last)")"#, 0),

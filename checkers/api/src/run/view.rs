@@ -1,6 +1,7 @@
 //! One way to read a run, whether its operations are expanded or packed.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::sync::Arc;
 
 use duress_core::history::packed::{CompactHistory, PackedRun};
@@ -41,6 +42,9 @@ enum Source<'a> {
 
 impl<'a> From<&'a Run<'a>> for RunView<'a> {
     fn from(run: &'a Run<'a>) -> Self {
+        if let Some(packed) = run.packed {
+            return packed.into();
+        }
         let Run { events, conventions, foreign, complete, end, excerpt, .. } = *run;
         let (header, source) = (run.header.as_ref().map(Cow::Borrowed), Source::Expanded(run));
         let (faults, phases) = (run.faults[..].into(), run.phases[..].into());
@@ -58,6 +62,24 @@ impl<'a> From<&'a Run<'a>> for RunView<'a> {
             selection: None,
             is_budgeted: false,
         }
+    }
+}
+
+impl<'a> From<&'a RunView<'a>> for RunView<'a> {
+    fn from(view: &'a RunView<'a>) -> Self {
+        RunView {
+            header: view.header.as_deref().map(Cow::Borrowed),
+            faults: Cow::Borrowed(&view.faults),
+            phases: Cow::Borrowed(&view.phases),
+            selection: view.selection.clone(),
+            ..*view
+        }
+    }
+}
+
+impl fmt::Debug for RunView<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RunView").field("operations", &self.operation_count()).finish_non_exhaustive()
     }
 }
 
@@ -245,6 +267,7 @@ impl<'a> RunView<'a> {
             besides,
             excerpt,
             before,
+            packed: None,
         }
     }
 
@@ -252,6 +275,14 @@ impl<'a> RunView<'a> {
     pub fn expanded(&self) -> Run<'a> {
         let spans = (0..self.operation_count()).map(|at| self.span(at)).collect();
         Run { operations: self.operations().map(OperationRef::cloned).collect(), spans, ..self.without_operations() }
+    }
+
+    /// Calls `read` with a run whose [`Run::view`] is this one. Nothing is expanded.
+    pub(crate) fn with_packed_run<T>(&self, read: impl FnOnce(&Run<'_>) -> T) -> T {
+        match self.source {
+            Source::Expanded(run) if self.selection.is_none() => read(run),
+            _ => read(&Run { packed: Some(self), ..self.without_operations() }),
+        }
     }
 
     /// Calls `read` with the expanded run, which has all events if `with_events` is set. The error is the memory that

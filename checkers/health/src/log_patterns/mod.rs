@@ -14,7 +14,7 @@ mod site;
 use std::io::{self, Read};
 use std::time::Duration;
 
-use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Deadline, FaultSpan, Limit, Obligation, Report, Run, text};
 use duress_core::history::admin::{LogPosition, ProvokedCrash};
 use regex_lite::Regex;
@@ -148,7 +148,7 @@ impl<'a> Search<'a> {
 
     /// The verdict: invalid if a line matched, otherwise unknown if any part of a log was not searched.
     pub fn report(self) -> Report {
-        self.examination().into_report()
+        self.examination()
     }
 
     /// The signature of each distinct failure: its message and its place in the program. The report's summary quotes the
@@ -158,9 +158,9 @@ impl<'a> Search<'a> {
     }
 
     /// The [report](Self::report), with the signature of the first match and the evidence for [`Obligation::Logs`].
-    pub fn examination(self) -> Examination {
+    pub fn examination(self) -> Report {
         let links = self.incarnations.links(&self.tally.signatures);
-        links.into_iter().fold(self.tally.examination(), Examination::with_link)
+        links.into_iter().fold(self.tally.examination(), Report::with_link)
     }
 }
 
@@ -231,20 +231,19 @@ impl Tally {
         }
     }
 
-    fn examination(self) -> Examination {
+    fn examination(self) -> Report {
         let (failures, expected) = (self.failures.count, self.expected.count);
         let late = || format!("The time budget ran out after {} of {} log bytes.", self.searched, self.size);
         let shortfall = self.unreadable.first.first().cloned().or_else(|| self.out_of_time.then(late));
         let mut problems = self.failures.lines().chain(self.unreadable.lines());
         let first = problems.next();
         let mut report = match &first {
-            Some(first) if failures > 0 => Examination::invalid(
-                NAME,
-                format!("{} with a crash or failure: {first}", text::count(failures, "log line")),
-            ),
+            Some(first) if failures > 0 => {
+                Report::invalid(NAME, format!("{} with a crash or failure: {first}", text::count(failures, "log line")))
+            }
             _ => {
                 let crash = if expected + self.ignored > 0 { "unexpected crash" } else { "known crash message" };
-                Examination::valid(NAME, format!("No {crash} in {}.", text::count(self.logs, "log")))
+                Report::valid(NAME, format!("No {crash} in {}.", text::count(self.logs, "log")))
             }
         };
         if self.out_of_time && first.is_none() {
@@ -312,5 +311,5 @@ pub fn check<'a>(logs: impl IntoIterator<Item = (&'a str, &'a str)>, patterns: &
         tally.size += log.len();
     }
     tally.searched = tally.size;
-    tally.examination().into_report()
+    tally.examination()
 }

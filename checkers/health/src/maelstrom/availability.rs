@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Reads, Report, Run, Settings, text};
 use duress_core::history::{Operation, Outcome, Phase, Value};
 
 use super::requests;
@@ -43,11 +43,7 @@ impl Checker for Availability {
         Reads::Operations
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let counts =
             |operation: &&Operation| self.final_reads || run.phase_at(operation.invoked.index as usize) < Phase::Final;
         let mut by_function: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
@@ -70,15 +66,15 @@ impl Checker for Availability {
         }
         let mut report = match (run.complete, violated) {
             (false, _) => {
-                Examination::unknown(self.name(), Class::Inconclusive, format!("The run is incomplete. {summary}"))
+                Report::unknown(self.name(), Class::Inconclusive, format!("The run is incomplete. {summary}"))
             }
-            (true, true) => Examination::invalid(self.name(), summary)
+            (true, true) => Report::invalid(self.name(), summary)
                 .with_kind(AnomalyKind::named("too_few_successes"))
                 .with_class(Class::Unavailable),
-            (true, false) => Examination::valid(self.name(), summary),
+            (true, false) => Report::valid(self.name(), summary),
         };
         report.set_metric("ok_fraction", fraction);
         report.cover("operations counted", invoked, invoked);
-        report.with_input(self.name())
+        report
     }
 }

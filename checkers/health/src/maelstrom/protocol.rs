@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Reads, Report, Run, Settings, text};
 use duress_core::history::{Fact, Outcome};
 
 use super::{facts, requests};
@@ -40,11 +40,7 @@ impl Checker for Protocol {
         Reads::Operations
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let describe =
             |fact: &Fact| format!("{}: {}", fact.node, fact.value.as_text().map_or("", |text| text.as_str()));
         let uninitialized = |kind| setup_failures(run, kind).map(describe).collect::<Vec<_>>();
@@ -75,14 +71,10 @@ impl Checker for Protocol {
             (AnomalyKind::named(kind), format!("Protocol violation by {violation}."))
         });
         let mut report = match violations.first() {
-            Some(first) => {
-                Examination::invalid(self.name(), format!("Protocol violation by {first}.")).with_kinds(kinds)
-            }
-            None if !overdue.is_empty() => {
-                Examination::unknown(self.name(), Class::Unavailable, format!("{}.", overdue[0]))
-            }
-            None if dropped > 0 => Examination::unknown(self.name(), Class::Inconclusive, overload),
-            None => Examination::valid(self.name(), "All messages and replies were well-formed."),
+            Some(first) => Report::invalid(self.name(), format!("Protocol violation by {first}.")).with_kinds(kinds),
+            None if !overdue.is_empty() => Report::unknown(self.name(), Class::Unavailable, format!("{}.", overdue[0])),
+            None if dropped > 0 => Report::unknown(self.name(), Class::Inconclusive, overload),
+            None => Report::valid(self.name(), "All messages and replies were well-formed."),
         };
         report.explanation = violations.into_iter().chain(overdue).skip(1).take(MAX_LISTED).collect();
         report.core = malformed.values().map(|(_, first)| *first).min().into_iter().collect();
@@ -93,6 +85,6 @@ impl Checker for Protocol {
             report.set_metric(UNINITIALIZED, uninitialized as f64);
         }
         report.cover("replies checked", replies, replies);
-        report.with_input(self.name())
+        report
     }
 }

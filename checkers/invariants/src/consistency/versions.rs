@@ -170,7 +170,7 @@ impl<'h> RegisterHistory<'h> {
         }
         let failed = self.history.operations.iter().filter(|operation| operation.outcome == Outcome::Fail);
         let failed: HashSet<_> =
-            failed.map(|operation| (operation.op.key.as_ref(), written_value(operation))).collect();
+            failed.map(|operation| (operation.op.key.as_ref(), written_value(&operation.op))).collect();
         for at in &self.thin_air {
             let operation = &self.history.operations[*at];
             let key = of_key(operation.op.key.as_ref());

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, Reads, Report, Run, Settings, text};
 use duress_core::history::{Host, Operation, Outcome, Phase, Value};
 
 /// Compares acknowledged sends with the final polls.
@@ -53,15 +53,11 @@ impl Checker for KafkaReadBack {
         "the final polls return every acknowledged message: send, poll"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let mut polled: BTreeSet<(&Value, &Value)> = BTreeSet::new();
         // How far each node's final polls of each log got: the highest offset, or i64::MAX for the end of the log.
         let mut reached: BTreeMap<&Value, BTreeMap<Option<&Host>, i64>> = BTreeMap::new();
@@ -98,18 +94,18 @@ impl Checker for KafkaReadBack {
         let mut report = match lost.first() {
             Some((at, first)) => {
                 let summary = format!("No {polls} returned {} of {all}. The first is {first}.", lost.len());
-                let mut report = Examination::invalid(self.name(), summary);
+                let mut report = Report::invalid(self.name(), summary);
                 report.core = vec![*at];
                 report
             }
             None if unexamined > 0 => {
                 let summary = format!("The final polls failed before they reached {unexamined} of {all}.");
-                Examination::unknown(self.name(), Class::Inconclusive, summary)
+                Report::unknown(self.name(), Class::Inconclusive, summary)
             }
-            None => Examination::valid(self.name(), format!("Each of {all} was returned by a {polls}.")),
+            None => Report::valid(self.name(), format!("Each of {all} was returned by a {polls}.")),
         };
         report.count(AnomalyKind::Lost, lost.len());
         report.cover("messages read back", acknowledged - unexamined, acknowledged);
-        report.with_input(self.name())
+        report
     }
 }

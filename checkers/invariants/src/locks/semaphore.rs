@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::{AnomalyKind, Checker, Examination, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Reads, Report, Run, Settings, text};
 use duress_core::plugin::{Opt, Opts};
 
 use super::holders::{endpoints, holders, holdings, report_unmatched};
@@ -41,16 +41,12 @@ impl Checker for Semaphore {
         Some(Box::new(Semaphore(options.maybe_integer(PERMITS.name))))
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Workload
     }
 
-    fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
-        COUNTED.examine(history, &Settings { permits: settings.permits.or(self.0), ..settings.clone() })
+    fn check(&self, history: &Run<'_>, settings: &Settings) -> Report {
+        COUNTED.check(history, &Settings { permits: settings.permits.or(self.0), ..settings.clone() })
     }
 }
 

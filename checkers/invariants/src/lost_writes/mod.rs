@@ -11,10 +11,9 @@ mod objects;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use duress_checker_api::Reads;
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{
-    AnomalyKind, Checker, Class, Examination, Obligation, Report, Run, RunView, Settings, recovery, text,
-};
+use duress_checker_api::{AnomalyKind, Checker, Class, Obligation, Report, Run, RunView, Settings, recovery, text};
 use duress_core::history::Phase;
 use duress_core::plugin::{Opt, Opts, WorkloadScope};
 
@@ -123,10 +122,10 @@ impl LostWrites {
     }
 
     /// `None` if no final read can be compared with a write. Other obligations cover that.
-    fn check(&self, run: &RunView<'_>) -> Option<Examination> {
+    fn compare(&self, run: &RunView<'_>) -> Option<Report> {
         if self.workloads.iter().all(|(_, tracking)| tracking.is_none()) {
             let summary = "Nothing to check: lost-writes needs a scenario whose workload stores and reads back data.";
-            return Some(Examination::unknown(NAME, Class::Inconclusive, summary));
+            return Some(Report::unknown(NAME, Class::Inconclusive, summary));
         }
         let final_phase = run.phase_start(Phase::Final).filter(|_| !run.excerpt)?;
         let mut ledger = Ledger::new(&self.workloads);
@@ -139,7 +138,7 @@ impl LostWrites {
         findings.sort_by_key(|one| (!is_proven(one), one.is_intact_elsewhere, one.miss.cause));
         let Some(first) = findings.first() else {
             let summary = format!("The final reads of {} show every acknowledged write.", text::count(compared, "key"));
-            let mut report = Examination::valid(NAME, summary);
+            let mut report = Report::valid(NAME, summary);
             report.cover(COVERAGE, compared, compared);
             return Some(report);
         };
@@ -152,10 +151,8 @@ impl LostWrites {
         let subject = format!("The final reads of {keys} of {} do not show {writes}", text::count(compared, "key"));
 
         let mut report = match is_proven(first) {
-            true => Examination::invalid(NAME, format!("{subject}, {} after recovery.", text::span(waited(first)))),
-            false => {
-                Examination::unknown(NAME, Class::Inconclusive, format!("{subject}, but {}.", doubt(first.miss.cause)))
-            }
+            true => Report::invalid(NAME, format!("{subject}, {} after recovery.", text::span(waited(first)))),
+            false => Report::unknown(NAME, Class::Inconclusive, format!("{subject}, but {}.", doubt(first.miss.cause))),
         };
         report.cover(COVERAGE, compared, compared);
         report.explanation.extend(findings.iter().take(MAX_LISTED).map(|one| describe(run, one)));
@@ -222,19 +219,14 @@ impl Checker for LostWrites {
         &[ALLOW, WRITE_ORDER]
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
-        let summary = "Nothing to check: no final read can be compared with a write.";
-        self.check(&run.into())
-            .map_or_else(|| Report::unknown(NAME, Class::Inconclusive, summary), Examination::into_report)
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
         // `read-back` owes the evidence that the keys were read.
         let input = Evidence::new(Obligation::Input { checker: NAME.into() }, None);
-        self.check(run).unwrap_or_else(|| Examination::silent(NAME)).with(input)
+        self.compare(run).unwrap_or_else(|| Report::silent(NAME)).with(input)
     }
 }

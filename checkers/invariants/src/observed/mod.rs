@@ -18,7 +18,7 @@ mod restarts;
 mod rule;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Obligation, Reads, Report, Run, Settings, text};
+use duress_checker_api::{Checker, Class, Obligation, Reads, Report, Run, Settings, text};
 use duress_core::plugin::Opts;
 use smol_str::SmolStr;
 
@@ -61,21 +61,16 @@ impl Checker for Invariant {
         vec![Obligation::Polls, Obligation::Invariant { name: self.name.to_string() }]
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let (mut examination, gaps) = match &self.rule {
-            Ok(rule) => self.check(run, rule),
-            Err(error) => (
-                Examination::unknown(self.name(), Class::Inconclusive, format!("Invalid rule: {error}.")),
-                Gaps::default(),
-            ),
+            Ok(rule) => self.check_rule(run, rule),
+            Err(error) => {
+                (Report::unknown(self.name(), Class::Inconclusive, format!("Invalid rule: {error}.")), Gaps::default())
+            }
         };
         let name = &self.name;
         let sentence = |predicate: &str, clauses: Vec<String>| {
@@ -85,7 +80,7 @@ impl Checker for Invariant {
         let (unanswered, missing) = (sentence("lacks evidence", unanswered), sentence("lacks input", missing));
         // The first shortfall becomes the summary.
         examination.explanation.extend(missing.clone().filter(|_| unanswered.is_some()));
-        sentence("is checked only in part", excused).into_iter().for_each(|caveat| examination.add_caveat(caveat));
+        sentence("is checked only in part", excused).into_iter().for_each(|caveat| examination.caveats.push(caveat));
         (examination.with_signature(name.to_string()))
             .with(Evidence::new(Obligation::Polls, unanswered))
             .with(Evidence::new(Obligation::Invariant { name: name.to_string() }, missing))
@@ -94,7 +89,7 @@ impl Checker for Invariant {
 
 impl Invariant {
     /// Applies the rule. Only a rule that holds has gaps.
-    fn check(&self, run: &Run<'_>, rule: &Rule) -> (Examination, Gaps) {
+    fn check_rule(&self, run: &Run<'_>, rule: &Rule) -> (Report, Gaps) {
         let (all, names) = (Records::read(run), rule.names());
         let records: Vec<_> = all.records.iter().filter(|record| record.has(&names) && rule.selects(record)).collect();
         let scan = |notation| match &rule.condition {
@@ -111,13 +106,13 @@ impl Invariant {
         }
         let subject = format!("The invariant {}", self.name);
         let remedy = format!("Correct the value, or set `target.invariants.{}.numbers`.", self.name);
-        let unknown = |summary: String| Examination::unknown(self.name(), Class::Inconclusive, summary);
+        let unknown = |summary: String| Report::unknown(self.name(), Class::Inconclusive, summary);
         let mut gaps = Gaps::default();
         let mut examination = if let Some((holds, fails, violation)) = other_reading {
             unknown(format!("{subject} holds for {holds}, but not for {fails}. {remedy}"))
                 .with_explanation(explain(run, &violation))
         } else if let Some(violation) = scan.violation {
-            Examination::invalid(self.name(), format!("{subject} is violated: {}.", violation.summary))
+            Report::invalid(self.name(), format!("{subject} is violated: {}.", violation.summary))
                 .with_explanation(explain(run, &violation))
                 .at(Some(violation.record.time))
         } else if let Some((record, name)) = scan.unreadable {
@@ -132,7 +127,7 @@ impl Invariant {
             unknown(format!("{subject} is unchecked {}.", limit_reached(record)))
         } else {
             gaps = evidence::gaps(run, &all, rule, &records, &scan.compared);
-            Examination::valid(self.name(), format!("{subject} holds in {}.", text::count(records.len(), "record")))
+            Report::valid(self.name(), format!("{subject} holds in {}.", text::count(records.len(), "record")))
         };
         examination.set_metric("records", records.len() as f64);
         (examination, gaps)
@@ -175,15 +170,11 @@ impl Checker for Terms {
         "no node's term decreases, and no node is elected twice in one term: any operations"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::OtherEvents
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let all = Records::read(run);
         // Any other term may be an identifier without an order.
         let has_term = |record: &&Record<'_>| {
@@ -194,16 +185,16 @@ impl Checker for Terms {
         let violation = monotonic::scan(run, &records, &rule, Notation::Dotted).violation;
         let examination = match (violation, all.dropped.iter().find(has_term)) {
             (Some(violation), _) => {
-                let mut report = Examination::invalid(self.name(), format!("A term went back: {}.", violation.summary));
+                let mut report = Report::invalid(self.name(), format!("A term went back: {}.", violation.summary));
                 report.explanation = explain(run, &violation);
                 report.explanation.push("If that is allowed, set `target.role.monotonic_terms: false`.".into());
                 report.at(Some(violation.record.time))
             }
             (None, Some(record)) => {
                 let summary = format!("Terms are unchecked {}.", limit_reached(record));
-                Examination::unknown(self.name(), Class::Inconclusive, summary)
+                Report::unknown(self.name(), Class::Inconclusive, summary)
             }
-            (None, None) => Examination::silent(self.name()),
+            (None, None) => Report::silent(self.name()),
         };
         // A target need not have terms.
         examination.with(Evidence::new(Obligation::Input { checker: self.name().into() }, None))

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use duress_checker_api::values::{ItemIndex, NONE};
-use duress_checker_api::{Examination, Settings, Verdict, coverage, packed, text};
+use duress_checker_api::{Report, Settings, Verdict, coverage, packed, text};
 use duress_core::history::Outcome;
 use duress_core::history::packed::{CompactHistory, Row};
 use duress_core::history::transactions::NIL;
@@ -43,7 +43,7 @@ impl Element {
 
 /// Examines a history with the checker `name` without expanding it. `None` unless that is `total-queue`, or if
 /// the history or the settings need the ordinary checker.
-pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Examination> {
+pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
     let table = packed::table(history, settings).filter(|_| name == TOTAL_QUEUE.name)?;
     if !history.sample().operations.iter().all(|example| FUNCTIONS.contains(&example.op.f.name())) {
         return None;
@@ -75,7 +75,7 @@ pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings)
     };
     let mut needed: Vec<usize> = (0..rows.len()).rev().filter(is_needed).collect();
     needed.reverse();
-    let mut report = packed::examine_part(&TOTAL_QUEUE, history, needed, settings);
+    let mut report = packed::check_part(&TOTAL_QUEUE, history, needed, settings);
     let skipped = is_skipped.into_iter().filter(|skipped| *skipped).count();
     add_delivered(&mut report, skipped, overtaken(rows, &elements))?;
     let examined = if report.verdict == Verdict::Unknown { 0 } else { rows.len() };
@@ -84,16 +84,16 @@ pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings)
 }
 
 /// Adds elements that the ordinary checker did not see to its report. `overtaken` counts all elements.
-fn add_delivered(report: &mut Examination, skipped: usize, overtaken: usize) -> Option<()> {
+fn add_delivered(report: &mut Report, skipped: usize, overtaken: usize) -> Option<()> {
     for name in ["enqueued", "dequeued", "attempt-count", "acknowledged-count", "ok-count"] {
-        *report.figures.get_mut(name)? += skipped as f64;
+        *report.metrics.get_mut(name)? += skipped as f64;
     }
     if report.verdict == Verdict::Valid {
-        let [enqueued, dequeued] = ["enqueued", "dequeued"].map(|name| report.figures[name] as usize);
+        let [enqueued, dequeued] = ["enqueued", "dequeued"].map(|name| report.metrics[name] as usize);
         report.summary = format!("None of {} lost, {dequeued} dequeued.", text::count(enqueued, "element"));
     }
     // The remark on overtaken elements is the last line.
-    if report.figures.insert("overtaken".into(), overtaken as f64)? > 0.0 {
+    if report.metrics.insert("overtaken".into(), overtaken as f64)? > 0.0 {
         report.explanation.pop();
     }
     if overtaken > 0 {

@@ -11,9 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_checker_api::{
-    AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, Table, recovery, text,
-};
+use duress_checker_api::{AnomalyKind, Checker, Class, Reads, Report, Run, Settings, Table, recovery, text};
 use duress_core::history::{Function, Host, Operation, Outcome, Phase, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -71,15 +69,11 @@ impl Checker for Set {
         Some(Box::new(Set { require_convergence: options.flag(CONVERGENCE.name), ..*self }))
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let unsupported =
             run.operations.iter().filter(|o| !is_set_operation(o) && !o.op.is_probe()).collect::<Vec<_>>();
         let added = added(run);
@@ -132,32 +126,28 @@ impl Checker for Set {
         let doubt = (!lost.is_empty() && unexpected.is_empty()).then(|| findings.doubt()).flatten();
         let mut report = if let Some(doubt) = &doubt {
             let missing = text::count(lost.len(), "acknowledged element");
-            Examination::unknown(
-                self.name(),
-                Class::Inconclusive,
-                format!("Cannot prove the loss of {missing}: {doubt}"),
-            )
+            Report::unknown(self.name(), Class::Inconclusive, format!("Cannot prove the loss of {missing}: {doubt}"))
         } else if !lost.is_empty() || !unexpected.is_empty() || (self.require_convergence && stale_count > 0) {
-            let mut report = Examination::invalid(self.name(), findings.summary(acknowledged));
+            let mut report = Report::invalid(self.name(), findings.summary(acknowledged));
             report.core = findings.core().unwrap_or_default();
             report
         } else if let Some(first) = unsupported.first() {
-            Examination::unknown(self.name(), Class::Inconclusive, text::unsupported("a set", unsupported.len(), first))
+            Report::unknown(self.name(), Class::Inconclusive, text::unsupported("a set", unsupported.len(), first))
         } else if finals.is_empty() {
             let class = if refused > 0 { Class::Unavailable } else { Class::Inconclusive };
             let reason = if refused > 0 { "every final read failed" } else { "there were no final reads" };
-            Examination::unknown(self.name(), class, format!("Cannot check for lost elements: {reason}."))
+            Report::unknown(self.name(), class, format!("Cannot check for lost elements: {reason}."))
         } else if self.require_convergence && !unread.is_empty() {
             let class = if refused > 0 { Class::Unavailable } else { Class::Inconclusive };
             let names: Vec<&str> = unread.iter().map(|node| node.as_str()).collect();
-            Examination::unknown(self.name(), class, format!("No final read succeeded on {}.", text::list(&names, 9)))
+            Report::unknown(self.name(), class, format!("No final read succeeded on {}.", text::list(&names, 9)))
         } else {
-            Examination::valid(self.name(), format!("None of {elements} is missing from the final reads of {reads}."))
+            Report::valid(self.name(), format!("None of {elements} is missing from the final reads of {reads}."))
         };
         if doubt.is_none() {
             findings.explain(&mut report);
         }
-        findings.duplicates().into_iter().for_each(|caveat| report.add_caveat(caveat));
+        findings.duplicates().into_iter().for_each(|caveat| report.caveats.push(caveat));
         let last_read = finals.values().map(|read| read.invoked).max();
         let before_reads = added.values().filter_map(|add| add.acknowledged).filter(|(at, _)| Some(*at) < last_read);
         report.cover("elements read back", before_reads.count(), acknowledged);
@@ -190,7 +180,7 @@ impl Checker for Set {
                 })
                 .collect(),
         });
-        report.with_input(self.name())
+        report
     }
 }
 
@@ -259,7 +249,7 @@ impl ReplicaFindings<'_, '_> {
         ))
     }
 
-    fn explain(&self, report: &mut Examination) {
+    fn explain(&self, report: &mut Report) {
         for element in self.lost.iter().take(MAX_LISTED) {
             let Some((_, by)) = self.added[element].acknowledged else { continue };
             let operation = &self.run.operations[by];

@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use duress_checker_api::Reads;
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Examination, Obligation, Report, Run, RunView, Settings, Verdict};
+use duress_checker_api::{Checker, Obligation, Report, Run, Settings, Verdict};
 use duress_core::history::{Function, OpRef};
 
 use super::{SplitBrain, is_mutation};
@@ -42,29 +43,26 @@ impl Checker for CustomSplitBrain {
         [SplitBrain.obligations(), vec![Obligation::EffectsDeclared]].concat()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_events(&self, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
-        SplitBrain.examine_events(run, settings)
+    fn finds_violations_without_operations(&self) -> bool {
+        true
     }
 
     fn is_linear(&self) -> bool {
         true
     }
 
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
-        let report = SplitBrain.check(run, &|op| self.is_update(op, false));
+    fn reads(&self) -> Reads {
+        Reads::Packed
+    }
+
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
+        let report = SplitBrain.check_leaders(run, &|op| self.is_update(op, false));
         let may_differ = report.verdict == Verdict::Valid && self.updates.values().any(Option::is_none);
-        let worst = may_differ.then(|| SplitBrain.check(run, &|op| self.is_update(op, true)));
+        let worst = may_differ.then(|| SplitBrain.check_leaders(run, &|op| self.is_update(op, true)));
         let shortfall = worst
             .filter(|worst| worst.verdict != Verdict::Valid)
             .map(|worst| format!("The run shows split brain if its custom operations are updates. {}", worst.summary));
-        report.with_input(self.name()).with(Evidence::new(Obligation::EffectsDeclared, shortfall))
+        report.with(Evidence::new(Obligation::EffectsDeclared, shortfall))
     }
 }

@@ -127,7 +127,7 @@ impl Register<'_> {
 /// The key and the value that an operation writes to a register, unless it failed.
 #[inline(always)]
 fn sets(operation: OperationRef<'_>) -> Option<(&Value, &Value)> {
-    let value = RegisterOp::from_ref(operation.op)?.written_value()?;
+    let value = RegisterOp::from_op(operation.op)?.written_value()?;
     Some((operation.op.key?, value)).filter(|_| operation.outcome != Outcome::Fail)
 }
 

@@ -25,7 +25,8 @@ mod terms;
 
 use std::collections::BTreeMap;
 
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, Report, Run, RunView, Settings, Verdict, text};
+use duress_checker_api::Reads;
+use duress_checker_api::{AnomalyKind, Checker, Class, Report, Run, RunView, Settings, text};
 use duress_core::history::{EventKind, Function, Host, NodeReport, OpRef, OperationRef, Outcome, Time, Value, kills};
 
 pub use self::custom::CustomSplitBrain;
@@ -44,34 +45,28 @@ impl Checker for SplitBrain {
         "no two nodes of a shard acted as leader at once, and final reads show no lost write: any operations"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
     fn is_linear(&self) -> bool {
         true
     }
 
-    fn examine_view(&self, run: &RunView<'_>, _: &Settings) -> Examination {
-        self.check(run, &is_mutation).with_input(self.name())
+    fn reads(&self) -> Reads {
+        Reads::Packed
+    }
+
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let run = &run.view();
+        self.check_leaders(run, &is_mutation)
     }
 
     /// Observations alone can show two leaders in one term, and diverging logs.
-    fn examine_events(&self, run: &Run<'_>, settings: &Settings) -> Option<Examination> {
-        let mut violation = Some(self.examine(run, settings)).filter(|report| report.verdict == Verdict::Invalid)?;
-        // The figures would count no writes.
-        violation.figures.clear();
-        Some(violation)
+    fn finds_violations_without_operations(&self) -> bool {
+        true
     }
 }
 
 impl SplitBrain {
     /// Checks a run in which the operations that satisfy `is_update` are the writes.
-    fn check(self, run: &RunView<'_>, is_update: &dyn Fn(OpRef<'_>) -> bool) -> Examination {
+    fn check_leaders(self, run: &RunView<'_>, is_update: &dyn Fn(OpRef<'_>) -> bool) -> Report {
         let mut findings = SplitBrainFindings::default();
         let leaderless = leaderless(run);
         let mut overlap = overlap::Overlap::default();
@@ -88,8 +83,8 @@ impl SplitBrain {
         let is_write = |one: OperationRef<'_>| one.outcome == Outcome::Ok && is_update(one.op) && !one.op.is_probe();
         let writes = (0..run.operation_count()).filter(|at| is_write(run.operation(*at))).count();
         let mut report = match (findings.violations.first(), findings.suspected.first()) {
-            (Some(first), _) => Examination::invalid(self.name(), first.summary.clone()).at(first.time),
-            (None, Some((summary, _))) => Examination::unknown(self.name(), Class::Inconclusive, summary.clone()),
+            (Some(first), _) => Report::invalid(self.name(), first.summary.clone()).at(first.time),
+            (None, Some((summary, _))) => Report::unknown(self.name(), Class::Inconclusive, summary.clone()),
             (None, None) => {
                 let leaders = match (leaderless, findings.attributed) {
                     (true, _) => "No leader was observed.",
@@ -98,7 +93,7 @@ impl SplitBrain {
                 };
                 let writes = text::count(compared, "acknowledged write");
                 let loss = if compared > 0 { format!(" Final reads show no loss among {writes}.") } else { "".into() };
-                Examination::valid(self.name(), format!("{leaders}{loss}"))
+                Report::valid(self.name(), format!("{leaders}{loss}"))
             }
         };
         report = report.with_kinds(findings.violations.iter().map(|one| (one.kind.clone(), one.summary.clone())));
@@ -116,7 +111,7 @@ impl SplitBrain {
             report.explanation.extend(lines.into_iter().map(|line| format!("  {line}")));
         }
         report.explanation.extend(overlap.remark(two_leaders));
-        report.figures = findings.metrics.into_iter().map(|(name, value)| (name.into(), value)).collect();
+        report.metrics = findings.metrics.into_iter().map(|(name, value)| (name.into(), value)).collect();
         report.set_metric("two_believed_ms", overlap.total().as_secs_f64() * 1e3);
         report.set_metric("duels", overlap.times() as f64);
         report.cover("writes attributed", findings.attributed, writes);

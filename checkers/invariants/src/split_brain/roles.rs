@@ -74,7 +74,7 @@ pub(super) fn check(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
         } else if shard.name.is_some() {
             by_key.entry(None).or_default().push(write);
         } else {
-            let mut keys: Vec<_> = stored_keys::written_ref(operation.op).collect();
+            let mut keys: Vec<_> = stored_keys::written(operation.op).collect();
             if keys.is_empty() {
                 // An operation on a lock or a queue, for example.
                 keys.push(operation.op.key);

@@ -12,9 +12,7 @@ use std::time::Duration;
 
 use duress_checker_api::isolation::{ISOLATION, Level, Levels};
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{
-    Budget, Checker, Deadline, Examination, Initial, Reads, Report, Run, Settings, Verdict, text,
-};
+use duress_checker_api::{Budget, Checker, Deadline, Initial, Reads, Report, Run, Settings, Verdict, text};
 use duress_core::history::packed::{NumericHistory, NumericOperations};
 use duress_core::history::{Operation, Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
@@ -76,16 +74,12 @@ impl Checker for SetTransactionChecker {
         at_level(options.choice(ISOLATION.name), |level| Box::new(SetCheckerAtLevel(level)))
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Workload
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        SetCheckerAtLevel(Level::StrictSerializable).examine(run, settings)
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        SetCheckerAtLevel(Level::StrictSerializable).check(run, settings)
     }
 }
 
@@ -101,15 +95,11 @@ impl Checker for SetCheckerAtLevel {
         SetTransactionChecker.about()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Workload
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
         check_supported(run, settings, Property::Safety, &|run, settings| {
             let unsupported = |error: InvalidTransaction| unsupported(self.name(), run, &error);
             let deadline = Deadline::after(settings.budget.time);
@@ -124,7 +114,6 @@ impl Checker for SetCheckerAtLevel {
             };
             check(self.name(), read, run, settings.isolation.or_default(self.0), settings, deadline)
         })
-        .with_input(self.name())
     }
 }
 
@@ -158,7 +147,7 @@ impl Checker for TransactionChecker {
         at_level(options.choice(ISOLATION.name), |level| Box::new(TransactionChecker { level: Some(level), ..*self }))
     }
 
-    fn heeds(&self, initial: &Initial) -> bool {
+    fn supports(&self, initial: &Initial) -> bool {
         match initial {
             Initial::Usual => true,
             Initial::Any => false,
@@ -166,17 +155,12 @@ impl Checker for TransactionChecker {
         }
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Workload
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
         check_supported(run, settings, Property::Safety, &|run, settings| self.report(run, settings))
-            .with_input(self.name())
     }
 }
 
@@ -188,7 +172,7 @@ impl TransactionChecker {
         settings.isolation.or_default(self.level.unwrap_or(Level::StrictSerializable))
     }
 
-    fn report(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn report(&self, run: &Run<'_>, settings: &Settings) -> Report {
         let deadline = Deadline::after(settings.budget.time);
         let timed = run.operations.iter().any(ended);
         let initial = |object: Option<&Value>, key: &Value| match (settings.initial.value_for(object)?, object) {
@@ -219,10 +203,10 @@ impl TransactionChecker {
 
     /// Strict serializability is linearizability of whole transactions, and that search does not need unique values.
     /// Returns its report if that settles the request.
-    fn by_linearizability(&self, run: &Run<'_>, settings: &Settings, deadline: Deadline) -> Option<Examination> {
+    fn by_linearizability(&self, run: &Run<'_>, settings: &Settings, deadline: Deadline) -> Option<Report> {
         let budget = Budget { time: deadline.remaining(), ..settings.budget };
         let mut report =
-            duress_linearizability::named("multi-register")?.examine(run, &Settings { budget, ..settings.clone() });
+            duress_linearizability::named("multi-register")?.check(run, &Settings { budget, ..settings.clone() });
         let is_exact = self.request(settings) == Levels::single(Level::StrictSerializable);
         let conclusion = match report.verdict {
             Verdict::Valid => "strict-serializable, which implies every other level",
@@ -245,8 +229,8 @@ fn is_linearizable_input(operation: &Operation) -> bool {
     operation.committed.is_none() && !(operation.outcome == Outcome::Ok && steps.iter().any(is_ambiguous))
 }
 
-fn unsupported(name: &str, run: &Run<'_>, error: &InvalidTransaction) -> Examination {
-    Examination::unsupported(name, &run.operations[error.operation].invoked.location(), &error.why)
+fn unsupported(name: &str, run: &Run<'_>, error: &InvalidTransaction) -> Report {
+    Report::unsupported(name, &run.operations[error.operation].invoked.location(), &error.why)
 }
 
 /// Checks the transactions that were read from `run`.
@@ -257,7 +241,7 @@ fn check(
     request: Levels,
     settings: &Settings,
     deadline: Deadline,
-) -> Examination {
+) -> Report {
     let skipped = read.skipped().first().map(|first| {
         let (count, first) = (text::count(read.skipped().len(), "operation"), &run.operations[*first]);
         format!("Skipped {count} without micro-operations, such as the {} at {}.", first.op.f, first.invoked.location())
@@ -272,7 +256,7 @@ fn check(
 type OperationLookup<'o> = dyn Fn(u32) -> Cow<'o, Operation> + 'o;
 
 /// Examines a history from the fast-path reader, if `name` is the matching transaction checker.
-pub fn examine_packed(name: &str, numeric: &NumericHistory, settings: &Settings) -> Option<Examination> {
+pub fn examine_packed(name: &str, numeric: &NumericHistory, settings: &Settings) -> Option<Report> {
     let NumericOperations::Transactions(history) = &numeric.history else { return None };
     let mut steps = numeric.examples.operations.iter().filter_map(|example| example.op.value.as_sequence()).flatten();
     let is_append = |verb: &Value| matches!(verb, Value::Keyword(verb) | Value::Text(verb) if verb == "append");
@@ -288,16 +272,10 @@ pub fn examine_packed(name: &str, numeric: &NumericHistory, settings: &Settings)
     Some(report::check(name, read, &operation, checker.request(settings), settings, deadline))
 }
 
-/// [`examine_packed`] with a plain report, and the operations of the counterexample.
+/// The report of [`examine_packed`], and the operations of the counterexample.
 pub fn plain(name: &str, numeric: &NumericHistory, settings: &Settings) -> Option<(Report, Vec<Operation>)> {
     let NumericOperations::Transactions(history) = &numeric.history else { return None };
-    let report = examine_packed(name, numeric, settings)?.into_report();
+    let report = examine_packed(name, numeric, settings)?;
     let core = report.core.iter().map(|at| history.operation(*at)).collect();
     Some((report, core))
-}
-
-/// The anomalies that a plain report lists, beginning with the prohibited ones. Empty for other checkers than those of
-/// transactions.
-pub fn anomalies(report: &Report) -> Vec<AnomalyRecord> {
-    Examination::new(report.clone()).anomalies().to_vec()
 }

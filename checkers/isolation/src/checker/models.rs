@@ -1,7 +1,7 @@
 //! Gives a checker the level that a scenario names, which may also be one of Elle's models.
 
 use duress_checker_api::isolation::{Level, Levels};
-use duress_checker_api::{Checker, Examination, Initial, Reads, Report, Run, Settings};
+use duress_checker_api::{Checker, Initial, Reads, Report, Run, Settings};
 use duress_core::plugin::Opt;
 
 /// The checker for a name that `duress check --level` accepts, or `None` for any other name.
@@ -29,26 +29,22 @@ impl Checker for ModelChecker {
         self.checker.about()
     }
 
-    fn heeds(&self, initial: &Initial) -> bool {
-        self.checker.heeds(initial)
+    fn supports(&self, initial: &Initial) -> bool {
+        self.checker.supports(initial)
     }
 
     fn options(&self) -> &'static [Opt] {
         self.checker.options()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         self.checker.reads()
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
         let requested = settings.isolation;
         let has_own = requested.iter().next().is_some() || requested.rules().models().next().is_some();
         let isolation = if has_own { requested } else { requested.union(self.model) };
-        self.checker.examine(run, &Settings { isolation, ..settings.clone() })
+        self.checker.check(run, &Settings { isolation, ..settings.clone() })
     }
 }

@@ -1,8 +1,9 @@
 //! Decides a request for isolation, confirms the result, and reports it.
 
+use duress_checker_api::AnomalyRecord;
 use duress_checker_api::isolation::{Level, Levels};
 use duress_checker_api::operation::location;
-use duress_checker_api::{AnomalyKind, Class, Deadline, Drawing, Examination, Limit, Settings, Table, text};
+use duress_checker_api::{AnomalyKind, Class, Deadline, Drawing, Limit, Report, Settings, Table, text};
 use duress_core::history::Operation;
 use duress_core::text::shorten;
 
@@ -23,16 +24,16 @@ pub(super) fn check(
     request: Levels,
     settings: &Settings,
     deadline: Deadline,
-) -> Examination {
+) -> Report {
     let has_reads = read.history.has_reads();
     let decision =
         decide(&mut read, request, Effort::new(deadline.at(), settings.budget.memory_bytes, settings.certify));
     let found = &decision.report;
     if found.committed == 0 {
-        return Examination::unknown(name, Class::Inconclusive, "No transaction was committed.");
+        return Report::unknown(name, Class::Inconclusive, "No transaction was committed.");
     }
     let mut report = match decision.verdict {
-        Verdict::Valid if !has_reads => Examination::no_observations(name),
+        Verdict::Valid if !has_reads => Report::no_observations(name),
         _ => summarize(name, &decision),
     };
     if settings.certify && !matches!(decision.verdict, Verdict::Unknown(_)) {
@@ -40,7 +41,7 @@ pub(super) fn check(
             Ok(true) => {}
             Ok(false) => report = unconfirmed(report, deadline),
             Err(refuted) => {
-                let mut report = Examination::unknown(
+                let mut report = Report::unknown(
                     name,
                     Class::Infrastructure,
                     "The verifier rejected the checker's result. This is a bug in Duress.",
@@ -70,7 +71,7 @@ pub(super) fn check(
 }
 
 /// A report with the verdict and its summary.
-fn summarize(name: &str, decision: &Decision) -> Examination {
+fn summarize(name: &str, decision: &Decision) -> Report {
     let committed = text::count(decision.report.committed, "transaction");
     let are = if decision.report.committed == 1 { "is" } else { "are" };
     let subjects = match &decision.subjects[..] {
@@ -78,12 +79,12 @@ fn summarize(name: &str, decision: &Decision) -> Examination {
         subjects => text::list(subjects, 9),
     };
     let reason = match decision.verdict {
-        Verdict::Valid => return Examination::valid(name, format!("{committed} {are} {subjects}.")),
+        Verdict::Valid => return Report::valid(name, format!("{committed} {are} {subjects}.")),
         Verdict::Invalid => {
             let worst = decision.violations.first().map(|at| &decision.report.anomalies[*at]);
             let shown =
                 worst.map_or(String::new(), |worst| format!(": {} ({})", worst.phenomenon.description(), worst.name()));
-            return Examination::invalid(name, format!("{committed} {are} not {subjects}{shown}."));
+            return Report::invalid(name, format!("{committed} {are} not {subjects}{shown}."));
         }
         Verdict::Unknown(reason) => reason,
     };
@@ -100,7 +101,7 @@ fn summarize(name: &str, decision: &Decision) -> Examination {
         _ => "an allowed anomaly may hide a prohibited one".to_string(),
     };
     let summary = format!("Cannot decide whether {committed} {are} {subjects}: {cause}.");
-    let mut report = Examination::unknown(name, Class::Inconclusive, summary);
+    let mut report = Report::unknown(name, Class::Inconclusive, summary);
     match reason {
         Undecided::Time => report.give_up(Limit::Time),
         Undecided::Memory => report.give_up(Limit::Memory),
@@ -110,11 +111,11 @@ fn summarize(name: &str, decision: &Decision) -> Examination {
 }
 
 /// Replaces a verdict that the verifier could neither confirm nor refute.
-fn unconfirmed(report: Examination, deadline: Deadline) -> Examination {
+fn unconfirmed(report: Report, deadline: Deadline) -> Report {
     let limit =
         if deadline.passed() { "it reached the time budget (--time-limit)" } else { "the counterexample is too large" };
     let summary = format!("The verifier could not confirm the result: {limit}.");
-    let mut unknown = Examination::unknown(&report.checker, Class::Inconclusive, summary);
+    let mut unknown = Report::unknown(&report.checker, Class::Inconclusive, summary);
     unknown.explanation.push(format!("Without --certify: {}", report.summary));
     if deadline.passed() {
         unknown.give_up(Limit::Time);
@@ -146,7 +147,7 @@ fn confirm(read: &Read<'_>, decision: &Decision, request: Levels, deadline: Dead
 }
 
 /// Explains and tabulates the anomalies, beginning with those that violate the request.
-fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision, report: &mut Examination) {
+fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision, report: &mut Report) {
     let locate = |transaction: u32| location(&operation(transaction));
     let describe = |transaction: u32| describe_transaction(&operation(transaction));
     let explainer = AnomalyExplainer::new(read, &locate, &describe);
@@ -170,7 +171,8 @@ fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision
             report.core = explanation.transactions.iter().map(|transaction| *transaction as usize).collect();
         }
     }
-    report.set_anomalies(records);
+    report.tables.extend(anomaly_table(&records));
+    report.anomalies = records;
 }
 
 /// A transaction's process and micro-operations, from its completion if it has a result.
@@ -194,4 +196,24 @@ fn table(found: &crate::IsolationReport) -> Table {
         columns: ["level", "status", "guarantee"].map(String::from).to_vec(),
         rows: Level::ALL.into_iter().map(row).collect(),
     }
+}
+
+/// The table of anomalies, if there are any.
+fn anomaly_table(anomalies: &[AnomalyRecord]) -> Option<Table> {
+    /// The most edges and lines in one row. A longer list ends in an ellipsis.
+    const MAX_LISTED: usize = 32;
+    fn listed(items: &[impl ToString]) -> String {
+        let shown = items.iter().take(MAX_LISTED).map(ToString::to_string);
+        shown.chain((items.len() > MAX_LISTED).then(|| "…".into())).collect::<Vec<_>>().join(" ")
+    }
+    let row = |AnomalyRecord { name, count, violates, prohibited, cycle, lines, .. }: &AnomalyRecord| {
+        let prohibited = if *prohibited { "yes" } else { "no" };
+        vec![name.clone(), count.to_string(), violates.clone(), prohibited.into(), listed(cycle), listed(lines)]
+    };
+    let columns = ["anomaly", "count", "violates", "prohibited", "cycle", "lines"].map(String::from).into();
+    (!anomalies.is_empty()).then(|| Table {
+        title: "Anomalies".into(),
+        columns,
+        rows: anomalies.iter().map(row).collect(),
+    })
 }

@@ -3,7 +3,7 @@
 
 use duress_checker_api::excerpt::withhold;
 use duress_checker_api::operation::observed_value;
-use duress_checker_api::{Examination, RunView, text};
+use duress_checker_api::{Report, RunView, text};
 use duress_core::history::Value;
 
 use super::calls::{Calls, Partition};
@@ -17,11 +17,11 @@ const MAX_UNSEEN: usize = 12;
 /// Downgrades the report on partitions that are not linearizable without unseen operations.
 pub(super) fn downgrade<'p>(
     history: &RunView<'_>,
-    report: Examination,
+    report: Report,
     parts: impl Iterator<Item = &'p Partition<'p>>,
     unknown: bool,
     limits: PartitionLimits,
-) -> Examination {
+) -> Report {
     let mut found: Vec<Value> = Vec::new();
     let mut kind = "operation";
     for part in parts {

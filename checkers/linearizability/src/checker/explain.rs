@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::operation::written_value_ref;
+use duress_checker_api::operation::written_value;
 use duress_checker_api::{Deadline, RunView, text};
 use duress_core::history::{Function, Operation, OperationRef, Outcome as Ended, Value};
 use duress_core::text::shorten;
@@ -97,11 +97,10 @@ fn failed_writers(history: &RunView<'_>, key: &Option<Value>, core_operations: &
     }
     let writes_key = |operation: &OperationRef<'_>| operation.op.key == key.as_ref() && !operation.op.f.is_read();
     for operation in history.operations().filter(writes_key).filter(|o| o.outcome != Ended::Fail) {
-        seen.remove(written_value_ref(operation.op));
+        seen.remove(written_value(operation.op));
     }
     let all = history.operations().enumerate();
-    let failed =
-        all.filter(|(_, o)| o.outcome == Ended::Fail && writes_key(o) && seen.contains(written_value_ref(o.op)));
+    let failed = all.filter(|(_, o)| o.outcome == Ended::Fail && writes_key(o) && seen.contains(written_value(o.op)));
     failed.map(|(at, _)| at).take(3).collect()
 }
 

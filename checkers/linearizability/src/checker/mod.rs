@@ -13,8 +13,8 @@ use std::time::Duration;
 use duress_checker_api::initial::INITIAL;
 use duress_checker_api::unclear::{Property, check_supported};
 use duress_checker_api::{
-    AnomalyKind, Budget, Checker, Deadline, Examination, Initial, Reads, Report, Run, RunView, Settings, Verdict,
-    examine_expanded, nil_reads, stored_keys,
+    AnomalyKind, Budget, Checker, Deadline, Initial, Reads, Report, Run, RunView, Settings, Verdict, check_expanded,
+    nil_reads, stored_keys,
 };
 use duress_core::history::{Function, OperationRef, Phase};
 use duress_core::plugin::{Opt, Opts};
@@ -40,7 +40,7 @@ impl<O: Object + Copy + 'static> Checker for Linearizable<O> {
         self.0.description()
     }
 
-    fn heeds(&self, _: &Initial) -> bool {
+    fn supports(&self, _: &Initial) -> bool {
         true
     }
 
@@ -52,43 +52,36 @@ impl<O: Object + Copy + 'static> Checker for Linearizable<O> {
         with_initial(Box::new(Linearizable(self.0)), options)
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
-        Reads::Workload
+        Reads::Packed
     }
 
-    fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
-        self.check_run(history, settings).with_input(self.name())
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        let run = &run.view();
         let workload = (!run.foreign).then(|| run.filter(|operation| !operation.op.is_probe()));
         let own = workload.as_ref().map_or(run, |(own, _)| own);
         let mut report = self.check_decoded(own, settings);
         if report.is_unsupported() {
             // The search for a violation before the unsupported operation edits copies of the history.
-            return examine_expanded(self, run, settings);
+            return check_expanded(self.name(), Reads::Workload, run, settings, &|run| self.check_run(run, settings));
         }
-        nil_reads::account_view(own, &mut report);
+        nil_reads::account(own, &mut report);
         report.cover_operations(own.operation_count());
         workload.inspect(|(_, indices)| report.renumber(indices));
-        report.with_input(self.name())
+        report
     }
 }
 
 impl<O: Object> Linearizable<O> {
     /// Decodes and checks a history.
-    pub(crate) fn check_run(&self, history: &Run<'_>, settings: &Settings) -> Examination {
+    pub(crate) fn check_run(&self, history: &Run<'_>, settings: &Settings) -> Report {
         check_supported(history, settings, Property::Safety, &|history, settings| {
             self.check_decoded(&history.into(), settings)
         })
     }
 
     /// Checks a history without probes, unless an operation is unsupported.
-    fn check_decoded(&self, history: &RunView<'_>, settings: &Settings) -> Examination {
+    fn check_decoded(&self, history: &RunView<'_>, settings: &Settings) -> Report {
         let deadline = Deadline::after(settings.budget.time);
         let report = self.search(history, settings);
         if report.verdict != Verdict::Invalid || history.phase_start(Phase::Final).is_none() {
@@ -105,11 +98,11 @@ impl<O: Object> Linearizable<O> {
         }
     }
 
-    fn search(&self, history: &RunView<'_>, settings: &Settings) -> Examination {
+    fn search(&self, history: &RunView<'_>, settings: &Settings) -> Report {
         let deadline = Deadline::after(settings.budget.time);
         let read = match read(&self.0, history, &settings.initial) {
             Ok(read) => read,
-            Err((location, reason)) => return Examination::unsupported(self.0.name(), &location, &reason),
+            Err((location, reason)) => return Report::unsupported(self.0.name(), &location, &reason),
         };
         let calls: Vec<_> = read.parts.iter().map(|part| TypedCalls::new(&self.0, &part.entries)).collect();
         let parts = read.parts.iter().zip(&calls);
@@ -123,7 +116,7 @@ impl<O: Object> Linearizable<O> {
 
 fn only_reads(OperationRef { op, .. }: OperationRef<'_>) -> bool {
     match op.f {
-        Function::Txn => stored_keys::written_ref(op).next().is_none(),
+        Function::Txn => stored_keys::written(op).next().is_none(),
         function => function.is_read() || function.name() == "contains",
     }
 }

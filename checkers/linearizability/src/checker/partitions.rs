@@ -1,7 +1,7 @@
 //! The steps of the linearizability pipeline for a decoded history: its searches, and its counterexamples.
 
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Deadline, Examination, Initial, RunView, Settings, Verdict, operation, text};
+use duress_checker_api::{Deadline, Initial, Report, RunView, Settings, Verdict, operation, text};
 use duress_core::history::{Operation, Value};
 
 use super::calls::{Calls, Partition};
@@ -25,7 +25,7 @@ pub(super) fn check(
     inner_reads: Reads,
     deadline: Deadline,
     settings: &Settings,
-) -> Examination {
+) -> Report {
     let partitions = ObjectPartitions { history, parts, initial: &settings.initial };
     let wording = Wording::Parts { already_valid: history.besides() };
     let PipelineResult { mut report, totals, invalid, monitored } =
@@ -123,7 +123,7 @@ impl ObjectPartitions<'_> {
             }
             values.push(match writer.map(|at| part.sources[at]) {
                 Some(SYNTHETIC) => self.initial.value_for(part.key.as_ref()).unwrap_or(&Value::Nil),
-                Some(source) => operation::written_value_ref(self.history.operation(source as usize).op),
+                Some(source) => operation::written_value(self.history.operation(source as usize).op),
                 None => &Value::Nil,
             });
         }

@@ -1,6 +1,6 @@
 //! A user-defined model as a checker plugin.
 
-use duress_checker_api::{Checker, Examination, Reads, Report, Run, Settings};
+use duress_checker_api::{Checker, Reads, Report, Run, Settings};
 
 use super::adapter::{Adapter, DecodeInput, DecodeOutput};
 use super::model::Model;
@@ -61,16 +61,12 @@ impl<M: Model> Checker for ModelChecker<M> {
         self.description
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Workload
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
         let adapter = Adapter { name: self.name, model: &self.model, decoders: Some((self.input, self.output)) };
-        Linearizable(adapter).check_run(run, settings).with_input(self.name())
+        Linearizable(adapter).check_run(run, settings)
     }
 }

@@ -2,9 +2,7 @@
 
 use duress_checker_api::appends::reported_by_append;
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{
-    Budget, Checker, Class, Deadline, Examination, Initial, Reads, Report, Run, Settings, Verdict,
-};
+use duress_checker_api::{Budget, Checker, Class, Deadline, Initial, Reads, Report, Run, Settings, Verdict};
 use duress_core::history::{Function, Operation, Value};
 use duress_core::plugin::{Opt, Opts};
 
@@ -24,7 +22,7 @@ impl Checker for KeyValueDispatch {
         KeyValue::DESCRIPTION
     }
 
-    fn heeds(&self, _: &Initial) -> bool {
+    fn supports(&self, _: &Initial) -> bool {
         true
     }
 
@@ -36,21 +34,17 @@ impl Checker for KeyValueDispatch {
         with_initial(Box::new(KeyValueDispatch), options)
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.check(run, settings).with_input(self.name())
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        self.dispatch(run, settings)
     }
 }
 
 impl KeyValueDispatch {
-    fn check(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn dispatch(&self, run: &Run<'_>, settings: &Settings) -> Report {
         if run.operations.iter().any(|operation| operation.op.name() == PUT_VERSION) {
             return Linearizable(VersionedKeyValue).check_run(run, settings);
         }
@@ -74,8 +68,7 @@ impl KeyValueDispatch {
                 other if other.verdict == Verdict::Valid => {
                     let summary = "The gets are linearizable, but the numbers that appends return are not the new \
                                    lengths; remove those numbers if they mean something else.";
-                    Examination::unknown(self.name(), Class::Inconclusive, summary)
-                        .with_explanation(report.into_report().explanation)
+                    Report::unknown(self.name(), Class::Inconclusive, summary).with_explanation(report.explanation)
                 }
                 other => other,
             },

@@ -10,7 +10,7 @@
 //! Such operations are found by comparing when values were current, as in Gibbons and Korach, *Testing Shared Memories*,
 //! SIAM J. Comput. 1997, §4.2. A search then checks the history without them, so no other violation goes unnamed.
 
-use duress_checker_api::{AnomalyKind, Deadline, Examination, RunView};
+use duress_checker_api::{AnomalyKind, Deadline, Report, RunView};
 use duress_core::history::{OperationRef, takes_down};
 
 use super::history::{KeyEntry, KeyHistory, Symbol, observed_value, written_value};
@@ -27,12 +27,12 @@ const NEVER: u64 = u64::MAX;
 
 /// States the kinds of anomaly in the invalid registers. The kind of the report's counterexample is the main one.
 pub(super) fn add_kinds<'r>(
-    mut report: Examination,
+    mut report: Report,
     run: &RunView<'_>,
     histories: impl Iterator<Item = KeyHistory<'r>>,
     deadline: Deadline,
     memory: usize,
-) -> Examination {
+) -> Report {
     let mut kinds: Vec<(AnomalyKind, String)> = Vec::new();
     for history in histories {
         let mut classifier = Classifier::new(run, &history);

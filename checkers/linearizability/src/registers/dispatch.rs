@@ -1,7 +1,9 @@
 //! Chooses the register checker that gives the best explanation for a history.
 
+use duress_checker_api::Reads;
 use duress_checker_api::initial::INITIAL;
-use duress_checker_api::{Checker, Examination, Initial, RegisterOp, Report, Run, RunView, Settings};
+use duress_checker_api::run_checker;
+use duress_checker_api::{Checker, Initial, RegisterOp, Report, Run, Settings};
 use duress_core::plugin::{Opt, Opts};
 
 use crate::checker::Linearizable;
@@ -21,7 +23,7 @@ impl Checker for RegisterDispatch {
         self.0.description()
     }
 
-    fn heeds(&self, _: &Initial) -> bool {
+    fn supports(&self, _: &Initial) -> bool {
         true
     }
 
@@ -33,24 +35,21 @@ impl Checker for RegisterDispatch {
         with_initial(Box::new(RegisterDispatch(self.0)), options)
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
-        let is_supported = |op| match RegisterOp::from_ref(op) {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        let run = &run.view();
+        let is_supported = |op| match RegisterOp::from_op(op) {
             Some(RegisterOp::Cas { .. }) => self.0.cas,
             found => found.is_some(),
         };
         // The generic checker reports unsupported operations consistently across models.
         let unknown = settings.initial == Initial::Any;
         if run.foreign || unknown || !(0..run.operation_count()).all(|at| is_supported(run.operation(at).op)) {
-            return Linearizable(self.0).examine_view(run, settings);
+            return run_checker(&Linearizable(self.0), run, settings);
         }
-        super::Linearizable::default().examine_view(run, settings).renamed(self.name()).with_input(self.name())
+        run_checker(&super::Linearizable::default(), run, settings).renamed(self.name())
     }
 }

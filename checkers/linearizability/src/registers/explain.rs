@@ -93,7 +93,7 @@ impl WindowExplainer<'_> {
         let operation = self.operation(entry);
         let at = operation.node.map_or(String::new(), |node| format!(" from {node}"));
         let (invoker, key, value) = (text::invoker(&operation.cloned()), self.history.key, self.value(seen));
-        match RegisterOp::from_ref(operation.op) {
+        match RegisterOp::from_op(operation.op) {
             Some(RegisterOp::Cas { to, .. }) if operation.outcome == Outcome::Ok => {
                 let by = operation.node.map_or(String::new(), |node| format!(" at {node}"));
                 format!("{invoker} found {key} = {value}{by} and set it to {to}")
@@ -105,7 +105,7 @@ impl WindowExplainer<'_> {
     /// "the write of 7 by process 2 on c1".
     fn describe_write(&self, entry: usize) -> String {
         let operation = self.operation(entry);
-        let update = match RegisterOp::from_ref(operation.op) {
+        let update = match RegisterOp::from_op(operation.op) {
             Some(RegisterOp::Cas { from, to }) => format!("cas {from} -> {to}"),
             Some(RegisterOp::Write(value)) => format!("write of {value}"),
             _ => operation.op.to_string(),
@@ -129,7 +129,7 @@ impl WindowExplainer<'_> {
             .all
             .iter()
             .map(|at| self.run.operation(*at as usize))
-            .filter(|o| RegisterOp::from_ref(o.op).is_some_and(|op| op.written_value() == Some(value)))
+            .filter(|o| RegisterOp::from_op(o.op).is_some_and(|op| op.written_value() == Some(value)))
             .collect();
         if seen == self.history.initial
             || setters.iter().any(|o| o.invoked_at() <= before && o.outcome != Outcome::Fail)
@@ -161,7 +161,7 @@ impl WindowExplainer<'_> {
 
     /// Explains two successful CAS operations from a value that was written once.
     fn double_cas(&self, observer: usize, seen: Symbol) -> Option<String> {
-        let is_cas = |e: usize| matches!(RegisterOp::from_ref(self.operation(e).op), Some(RegisterOp::Cas { .. }));
+        let is_cas = |e: usize| matches!(RegisterOp::from_op(self.operation(e).op), Some(RegisterOp::Cas { .. }));
         let other = self.members().find(|e| {
             *e != observer && is_cas(*e) && self.seen(*e) == Some(seen) && self.operation(*e).outcome == Outcome::Ok
         })?;
@@ -186,7 +186,7 @@ impl WindowExplainer<'_> {
             .members()
             .filter(|e| {
                 self.precedes(*e, observer)
-                    && matches!(RegisterOp::from_ref(self.operation(*e).op), Some(RegisterOp::Read))
+                    && matches!(RegisterOp::from_op(self.operation(*e).op), Some(RegisterOp::Read))
             })
             .filter_map(|e| Some((e, self.seen(e)?)))
             .filter(|(_, other)| *other != seen)
@@ -226,7 +226,7 @@ impl WindowExplainer<'_> {
         let result = match operation.error {
             Some(_) if indeterminate => format!("info: {}", operation.error_name().unwrap_or("unnamed")),
             _ if indeterminate => "info".into(),
-            _ => match (operation.result, RegisterOp::from_ref(operation.op)) {
+            _ => match (operation.result, RegisterOp::from_op(operation.op)) {
                 (Some(value), Some(RegisterOp::Read)) => value.to_string(),
                 _ => "ok".into(),
             },

@@ -99,7 +99,7 @@ pub(super) fn by_key<'r>(run: &RunView<'r>) -> KeyedOperations<'r> {
     let (mut keys, mut all) = (Groups::default(), KeyedOperations::default());
     for at in 0..run.operation_count() {
         let operation = run.operation(at);
-        let Some(op) = RegisterOp::from_ref(operation.op) else {
+        let Some(op) = RegisterOp::from_op(operation.op) else {
             all.unsupported = (all.unsupported.0 + 1, all.unsupported.1.or(Some(at)));
             continue;
         };
@@ -137,7 +137,7 @@ pub(super) fn history<'r>(run: &RunView<'r>, initial: &'r Value, key: Key<'r>, a
     let (mut entries, mut operations) = (Vec::with_capacity(all.len()), Vec::with_capacity(all.len()));
     for at in all.iter().map(|at| *at as usize) {
         let (operation, span) = (run.operation(at), run.span(at));
-        let Some(request) = RegisterOp::from_ref(operation.op) else { continue };
+        let Some(request) = RegisterOp::from_op(operation.op) else { continue };
         let op = match request {
             RegisterOp::Read => RegisterOp::Read,
             RegisterOp::Write(value) => RegisterOp::Write(intern(value)),

@@ -12,10 +12,11 @@ mod packed;
 mod shrink;
 mod timeline;
 
+use duress_checker_api::Reads;
 use duress_checker_api::initial::INITIAL;
+use duress_checker_api::run_checker;
 use duress_checker_api::{
-    Checker, Class, DeadEnd, Deadline, Examination, Initial, Report, Run, RunView, Settings, Verdict, coverage,
-    nil_reads, text,
+    Checker, Class, DeadEnd, Deadline, Initial, Report, Run, RunView, Settings, Verdict, coverage, nil_reads, text,
 };
 use duress_core::plugin::{Opt, Opts};
 
@@ -47,7 +48,7 @@ impl Checker for Linearizable {
         "linearizable registers, reported with clients, nodes and faults: read, write v, cas [from to]"
     }
 
-    fn heeds(&self, _: &Initial) -> bool {
+    fn supports(&self, _: &Initial) -> bool {
         true
     }
 
@@ -59,18 +60,15 @@ impl Checker for Linearizable {
         with_initial(Box::new(Linearizable::default()), options)
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        let run = &run.view();
         if settings.initial == Initial::Any {
-            let any = dispatch::RegisterDispatch(Registers { cas: true }).examine_view(run, settings);
-            return any.renamed(self.name()).with_input(self.name());
+            let any = run_checker(&dispatch::RegisterDispatch(Registers { cas: true }), run, settings);
+            return any.renamed(self.name());
         }
         let deadline = Deadline::after(settings.budget.time);
         let history::KeyedOperations { keys, indeterminate, mistyped, unsupported } = history::by_key(run);
@@ -80,24 +78,24 @@ impl Checker for Linearizable {
         if report.verdict != Verdict::Invalid && report.class != Some(Class::Infrastructure) && !report.gave_up() {
             if mistyped > 0 {
                 let summary = format!("{} returned a result of the wrong type.", text::count(mistyped, "operation"));
-                report = Examination::unknown(self.name(), Class::Inconclusive, summary);
+                report = Report::unknown(self.name(), Class::Inconclusive, summary);
             } else if let (n, Some(first)) = unsupported {
                 let summary = text::unsupported("registers", n, &run.operation(first).cloned());
-                report = Examination::unknown(self.name(), Class::Inconclusive, summary);
+                report = Report::unknown(self.name(), Class::Inconclusive, summary);
             }
         }
         if report.verdict == Verdict::Invalid {
             let histories = invalid.iter().map(|partition| partitions.history(*partition));
             report = classify::add_kinds(report, run, histories, deadline, settings.budget.memory_bytes);
         }
-        nil_reads::account_view(run, &mut report);
+        nil_reads::account(run, &mut report);
         report.cover(coverage::OPERATIONS, totals.checked(), totals.completed + mistyped + unsupported.0);
         report.set_metric("registers", keys.len() as f64);
         report.set_metric("operations", totals.completed as f64);
         report.set_metric("indeterminate", indeterminate as f64);
         report.set_metric("invalid_registers", invalid.len() as f64);
         report.set_metric("undecided_registers", totals.undecided.len() as f64);
-        report.with_input(self.name())
+        report
     }
 }
 

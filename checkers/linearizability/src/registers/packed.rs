@@ -3,7 +3,7 @@
 use std::mem::take;
 
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Examination, Initial, Run, Settings, Verdict, coverage, text};
+use duress_checker_api::{Initial, Report, Run, Settings, Verdict, coverage, text};
 use duress_core::history::packed::{HistorySubset, NumericHistory, NumericOperations};
 use duress_core::history::registers::{Action, History, PENDING};
 use duress_core::history::{Function, NilRead};
@@ -19,7 +19,7 @@ use crate::search::Outcome;
 #[non_exhaustive]
 pub enum PackedOutcome {
     /// Valid or out of budget. The report equals the ordinary checker's, except that it names no keys.
-    Examined(Box<Examination>),
+    Examined(Box<Report>),
     /// The IDs of the non-linearizable registers. [`examine_invalid`] explains them from their expanded operations.
     Invalid(Vec<u32>),
 }
@@ -50,7 +50,7 @@ pub fn examine_packed(name: &str, packed: &NumericHistory, settings: &Settings) 
     let observed = observed && !history.operations.iter().all(|call| is_blank(call.action));
     let totals = PartitionTotals { partitions: packed.parts, completed, undecided: undecided.collect(), observed };
     let mut report = totals.report(name, Wording::Parts { already_valid: 0 });
-    figures(&mut report, packed, history, completed);
+    add_metrics(&mut report, packed, history, completed);
     Some(PackedOutcome::Examined(Box::new(report)))
 }
 
@@ -61,13 +61,13 @@ pub fn examine_invalid(
     packed: &NumericHistory,
     invalid: usize,
     settings: &Settings,
-) -> Examination {
+) -> Report {
     let run = Run { besides: packed.parts.saturating_sub(invalid), ..Run::imported(&part.history) };
     let mut report = Linearizable(Registers { cas: name == Registers { cas: true }.name() }).check_run(&run, settings);
     if report.gave_up() {
         // The engine has already found the violation; only finding it again for the explanation failed.
         let summary = format!("{invalid} of {} not linearizable.", text::count(packed.parts, "part"));
-        report = Examination::invalid(name, summary);
+        report = Report::invalid(name, summary);
         report.explanation.push("The budget ran out before a counterexample was found.".into());
     }
     let number = |at: usize| part.numbers.get(at).copied();
@@ -75,12 +75,12 @@ pub fn examine_invalid(
     report.orders = take(&mut report.orders).into_iter().filter_map(|one| one.map_indices(number)).collect();
     if let NumericOperations::Registers(history) = &packed.history {
         let completed = history.operations.iter().filter(|operation| operation.returned != PENDING).count();
-        figures(&mut report, packed, history, completed);
+        add_metrics(&mut report, packed, history, completed);
     }
     report
 }
 
-fn figures(report: &mut Examination, packed: &NumericHistory, history: &History, completed: usize) {
+fn add_metrics(report: &mut Report, packed: &NumericHistory, history: &History, completed: usize) {
     if packed.examples.conventions.nil_read == NilRead::Unknown {
         // A successful operation is missing from the compact history only if it read nil.
         let returned = history.operations.iter().filter(|call| call.returned != PENDING);

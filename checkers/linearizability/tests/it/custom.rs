@@ -159,7 +159,7 @@ fn a_model_checks_recorded_histories() {
     ] {
         let events = parse(&format!("1 c1/n1 {first}\n2 c1/n1 read a : 30 40 ok {read}"));
         let settings = Settings { certify: true, ..Settings::default() };
-        let report = PLUGIN.judge(&Run::new(&events, false).unwrap(), &settings);
+        let report = PLUGIN.check(&Run::new(&events, false).unwrap(), &settings);
         assert_eq!((report.verdict, &report.core[..]), (verdict, core), "{first}: {report:?}");
     }
 }

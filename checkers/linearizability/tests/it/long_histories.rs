@@ -67,14 +67,14 @@ fn history(seed: Seed, operations: u64, keys: u64, processes: u64, corrupt: Opti
 
 fn check(events: &[Event]) -> Report {
     let settings = Settings { certify: true, ..Settings::default() };
-    Linearizable::default().judge(&Run::new(events, false).expect("well formed"), &settings)
+    Linearizable::default().check(&Run::new(events, false).expect("well formed"), &settings)
 }
 
 #[test]
 fn two_hundred_thousand_operations_on_a_thousand_keys() {
     let report = check(&history(Seed(1), 200_000, 1_000, 10, None));
     assert_eq!(report.verdict, Verdict::Valid, "{report:?}");
-    assert_eq!(report.figures["registers"], 1_000.0);
+    assert_eq!(report.metrics["registers"], 1_000.0);
 }
 
 #[test]

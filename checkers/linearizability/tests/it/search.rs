@@ -206,7 +206,7 @@ fn the_search_agrees_with_two_naive_ones() {
         let events = events(&history);
         let run = Run::new(&events, false).expect("well formed");
         let settings = Settings { certify: true, ..Settings::default() };
-        let report = Linearizable::default().judge(&run, &settings);
+        let report = Linearizable::default().check(&run, &settings);
         assert_eq!(report.verdict == Verdict::Invalid, !expected, "seed {seed}: {report:?} {history:?}");
     }
     assert!(invalid > 800 && indeterminate > 2_000, "{invalid} invalid, {indeterminate} with indeterminate operations");

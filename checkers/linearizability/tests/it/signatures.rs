@@ -41,7 +41,7 @@ fn every_planted_anomaly_has_its_signature() {
             }
         }
         let events = parse(&text);
-        let examination = Linearizable::default().examine(&Run::new(&events, false).unwrap(), &Settings::default());
+        let examination = Linearizable::default().check(&Run::new(&events, false).unwrap(), &Settings::default());
         let decision = decide(&[], vec![examination]);
         let found: BTreeSet<&str> = decision.violations.iter().flat_map(|violation| violation.signatures()).collect();
         assert_eq!(found, planted, "{text}");

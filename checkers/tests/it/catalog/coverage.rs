@@ -17,7 +17,7 @@ fn every_checker_that_says_valid_says_how_much_it_examined() {
         for checker in duress_catalog::all() {
             let report = run_checker(checker, &run, &Settings::default());
             if report.verdict == Verdict::Valid {
-                assert!(!report.coverage().is_empty(), "{} reports no coverage", checker.name());
+                assert!(!report.coverage.is_empty(), "{} reports no coverage", checker.name());
                 valid += 1;
             }
         }
@@ -30,5 +30,5 @@ fn coverage_survives_json() {
     let mut report = Report::valid("example", "");
     report.cover("keys read back", 80, 100);
     let stored: Report = serde_json::from_str(&serde_json::to_string(&report).unwrap()).unwrap();
-    assert_eq!(stored.coverage()[0].to_string(), "80 of 100 keys read back");
+    assert_eq!(stored.coverage[0].to_string(), "80 of 100 keys read back");
 }

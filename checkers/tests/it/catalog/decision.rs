@@ -1,6 +1,6 @@
 //! The comparison of obligations with evidence, and the signatures of violations.
 
-use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{
     AnomalyKind, Checker, Class, Decision, Examiner, FilteredChecker, Limit, Obligation, Report, Results, Run,
     Settings, Verdict, decide,
@@ -22,17 +22,33 @@ fn examine(checker: impl Checker + 'static, history: &str) -> Decision {
 fn an_obligation_needs_evidence_without_a_shortfall() {
     let steps = |shortfall: Option<&str>| {
         let evidence = Evidence::new(Obligation::Steps, shortfall.map(String::from));
-        Examination::new(Report::valid("steps", "")).with(evidence)
+        Report::valid("steps", "").with(evidence)
     };
     for (examinations, is_met) in [
         (vec![steps(None)], true),
         (vec![steps(Some("Too late."))], false),
         (vec![steps(None), steps(Some("Too late.")), steps(Some("Too late."))], false),
-        (vec![Examination::new(Report::valid("other", ""))], false),
+        (vec![Report::valid("other", "")], false),
     ] {
         let decision = decide(&[Obligation::Steps], examinations);
         let expected = if is_met { (Verdict::Valid, vec![]) } else { (Verdict::Unknown, vec![Obligation::Steps]) };
         assert_eq!((decision.results.verdict, unmet(&decision)), expected);
+    }
+}
+
+struct Fixed(Report);
+
+impl Checker for Fixed {
+    fn name(&self) -> &'static str {
+        "c"
+    }
+
+    fn about(&self) -> &'static str {
+        "returns a fixed report"
+    }
+
+    fn check(&self, _: &Run<'_>, _: &Settings) -> Report {
+        self.0.clone()
     }
 }
 
@@ -44,13 +60,13 @@ fn every_unknown_report_names_an_obligation() {
         (Report::budget_exhausted("c", [Limit::Memory], "half"), Obligation::Budget { checker: checker() }),
         (Report::unsupported("c", "line 1", "odd"), Obligation::Verdict { checker: checker() }),
     ] {
-        assert_eq!(unmet(&decide(&[], vec![Examination::from_report("c", report)])), [obligation]);
+        assert_eq!(unmet(&examine(Fixed(report), "1 c1/n1 read x : 1 2 ok 1")), [obligation]);
     }
 }
 
 #[test]
 fn a_filter_keeps_the_obligations_of_its_checker() {
-    let filtered = FilteredChecker { judge: Box::new(&Stats { min_ok: 1 }), functions: vec!["write"] };
+    let filtered = FilteredChecker { checker: Box::new(&Stats { min_ok: 1 }), functions: vec!["write"] };
     let decision = examine(filtered, "1 c1/n1 read x : 1 2 ok 1");
     assert_eq!(unmet(&decision), [Obligation::Limit { name: "min_ok".into() }]);
 }
@@ -87,15 +103,15 @@ fn signatures_ignore_nodes_times_and_counts() {
     assert_eq!(signatures(decide(&[], vec![search.examination()])), ["index lost", "term lost"]);
 
     let mut report = Report::invalid("counting", "");
-    for (metric, count) in [("unexpected", 0.0), ("anomalies_g_single", 1.0), ("lost", 2.0), ("registers", 3.0)] {
-        report.set_metric(metric, count);
+    for (signature, count) in [("unexpected", 0), ("g-single", 1), ("lost", 2)] {
+        report.count(signature.to_owned().into(), count);
     }
-    assert_eq!(signatures(decide(&[], vec![Examination::new(report)])), ["lost", "g-single"]);
+    assert_eq!(signatures(decide(&[], vec![report])), ["lost", "g-single"]);
 }
 
 #[test]
 fn only_a_simulated_outage_is_a_violation() {
-    let outage = |evidence| decide(&[], Vec::new()).with(Examination::silent("unavailable").with(evidence));
+    let outage = |evidence| decide(&[], Vec::new()).with(Report::silent("unavailable").with(evidence));
     let real = outage(Evidence::new(Obligation::Recovery, Some("No leader.".into())).with_class(Class::Unavailable));
     assert_eq!((real.results.verdict, real.violations.len()), (Verdict::Unknown, 0));
 
@@ -105,37 +121,36 @@ fn only_a_simulated_outage_is_a_violation() {
 }
 
 #[test]
-fn metrics_and_prose_decide_nothing_for_a_typed_examination() {
-    let mut invalid = Examination::invalid("counting", "It failed at 3.500s.");
+fn metrics_and_prose_decide_nothing() {
+    let mut invalid = Report::invalid("counting", "It failed at 3.500s.");
     invalid.set_metric("lost", 2.0);
     invalid.count(AnomalyKind::Stale, 1);
     invalid.explanation.push("Power losses used the ext4 disk model.".into());
-    let mut unknown = Examination::unknown("search", Class::Inconclusive, "");
-    unknown.set_metric(Report::GIVEN_UP, 1.0);
+    let mut unknown = Report::unknown("search", Class::Inconclusive, "");
+    unknown.set_metric("given_up", 1.0);
     let decision = decide(&[], vec![invalid, unknown]);
     assert_eq!(decision.violations[0].signatures().collect::<Vec<_>>(), ["stale"]);
     assert_eq!((decision.violations[0].time, decision.caveats.len()), (None, 0));
     assert_eq!(unmet(&decision), [Obligation::Verdict { checker: "search".into() }]);
-
-    // A plugin of an earlier release has only the report.
-    let mut edited = Examination::new(Report::unknown("search", Class::Inconclusive, ""));
-    edited.report_mut().give_up(Limit::Memory);
-    assert_eq!(unmet(&decide(&[], vec![edited])), [Obligation::Budget { checker: "search".into() }]);
 }
 
 #[test]
-fn a_decision_without_anomalies_and_caveats_gets_them_from_its_reports() {
+fn old_results_get_their_anomalies_and_caveats_from_their_reports() {
     let history = "[{:process 0 :type :invoke :f :txn :value [[:append 1 1]]} {:process 0 :type :fail :f :txn :value [[:append 1 1]]}
                     {:process 1 :type :invoke :f :txn :value [[:r 1 nil]]} {:process 1 :type :ok :f :txn :value [[:r 1 [1]]]}]";
     let history = duress_formats::read(history.as_bytes(), &Default::default()).unwrap();
     let checker = duress_catalog::named("list-append").unwrap();
-    let mut examination = duress_checker_api::examine(checker, &Run::imported(&history), &Settings::default());
-    examination.add_caveat("Power losses used the posix disk model.".into());
+    let mut examination = duress_checker_api::run_checker(checker, &Run::imported(&history), &Settings::default());
+    examination.caveats.push("Power losses used the posix disk model.".into());
     let decision = decide(&[], vec![examination]);
     assert_eq!((decision.anomalies[0].name.as_str(), decision.caveats.len()), ("G1a", 1));
 
     let mut stored = serde_json::to_value(&decision).unwrap();
     assert_eq!(serde_json::from_value::<Decision>(stored.clone()).unwrap(), decision);
     stored.as_object_mut().unwrap().retain(|field, _| !["anomalies", "caveats"].contains(&field.as_str()));
-    assert_eq!(serde_json::from_value::<Decision>(stored).unwrap(), decision);
+    let caveat = stored["reports"][0]["caveats"][0].clone();
+    stored["reports"][0]["explanation"].as_array_mut().unwrap().push(caveat);
+    duress_core::migration::results::upgrade(&mut stored);
+    let upgraded: Decision = serde_json::from_value(stored).unwrap();
+    assert_eq!((upgraded.anomalies, upgraded.caveats), (decision.anomalies, decision.caveats));
 }

@@ -45,7 +45,7 @@ fn live(operations: &[(Op, Value)]) -> Vec<Event> {
 }
 
 fn check(check: &dyn Checker, events: &[Event]) -> Report {
-    check.judge(&Run::new(events, false).expect("the history is well-formed"), &Settings::default())
+    check.check(&Run::new(events, false).expect("the history is well-formed"), &Settings::default())
 }
 
 #[test]
@@ -101,10 +101,10 @@ fn a_run_and_its_file_get_the_same_verdict() {
             };
             let files: Vec<Imported> = [Format::Edn, Format::Json].into_iter().map(again).collect();
             for one in models::all() {
-                let live = one.judge(&run, &Settings::default());
+                let live = one.check(&run, &Settings::default());
                 invalid += u32::from(live.verdict == Verdict::Invalid);
                 for file in &files {
-                    let report = one.judge(&Run::imported(file), &Settings::default());
+                    let report = one.check(&Run::imported(file), &Settings::default());
                     let (a, b) = (&live.summary, &report.summary);
                     assert_eq!(live.verdict, report.verdict, "{} of {model} {seed}: {a} but {b}", one.name());
                 }

@@ -10,7 +10,7 @@ fn an_indeterminate_read_alone_is_unknown() {
         let op = if model.name() == "multi-register" { ":txn, :value [[:r 1 nil]]" } else { ":read, :value nil" };
         let text = ["invoke", "info"].map(|kind| format!("{{:process 0, :type :{kind}, :f {op}}}\n")).concat();
         let history = read(text.as_bytes(), &Options::default()).expect("a well-formed history");
-        let report = model.judge(&Run::imported(&history), &Settings { certify: true, ..Settings::default() });
+        let report = model.check(&Run::imported(&history), &Settings { certify: true, ..Settings::default() });
         assert_eq!((report.verdict, report.class), (Verdict::Unknown, Some(Class::Inconclusive)), "{report:?}");
     }
 }

@@ -20,7 +20,7 @@ fn check_with(model: &str, operations: &str, nil_read: NilRead, settings: &Setti
     };
     let text: String = operations.split(';').enumerate().map(entries).collect();
     let history = read(text.as_bytes(), &Options { nil_read: Some(nil_read), ..Options::default() }).unwrap();
-    named(model).unwrap().judge(&Run::imported(&history), settings)
+    named(model).unwrap().check(&Run::imported(&history), settings)
 }
 
 fn check(model: &str, operations: &str) -> Report {
@@ -42,13 +42,13 @@ fn a_nil_read_shows_a_loss_or_is_counted_as_discarded() {
         for model in models.split(' ') {
             assert_eq!(check(model, &operations).verdict, Invalid, "{model}");
             let report = check_with(model, &operations, NilRead::Unknown, &Settings::default());
-            assert_eq!((report.verdict, report.figures.get("discarded_reads")), (Valid, Some(&1.0)), "{model}");
+            assert_eq!((report.verdict, report.metrics.get("discarded_reads")), (Valid, Some(&1.0)), "{model}");
             assert!(report.explanation.iter().any(|line| line.contains("1 of 2 reads")), "{model}");
         }
     }
     let inner = "txn [[:write :x 1]]; txn [[:read :x nil]] -> [[:read :x 1]]; txn [[:read :x nil]]";
     let report = check_with("multi-register", inner, NilRead::Unknown, &Settings::default());
-    assert_eq!((report.verdict, report.figures.get("discarded_reads")), (Valid, Some(&1.0)));
+    assert_eq!((report.verdict, report.metrics.get("discarded_reads")), (Valid, Some(&1.0)));
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn a_number_is_an_initial_value() {
         for model in models.split(' ') {
             for (initial, verdict) in [("7", Valid), ("0", Invalid)] {
                 let settings = Settings { initial: initial.parse().unwrap(), ..Settings::default() };
-                assert!(named(model).unwrap().heeds(&settings.initial), "{model}");
+                assert!(named(model).unwrap().supports(&settings.initial), "{model}");
                 let report = check_with(model, operations, NilRead::Unset, &settings);
                 assert_eq!(report.verdict, verdict, "{model} from {initial}: {}", report.summary);
             }
@@ -129,8 +129,8 @@ fn linearizability_models_certify_both_verdicts() {
             let verdict = if anomaly.is_some() { Invalid } else { Valid };
             let request = HistoryRequest { operations: 30, clients: 3, anomaly, ..HistoryRequest::default() };
             let made = duress_synth::imported(model, Seed(1), &request).unwrap();
-            let report = named(model).unwrap().judge(&Run::imported(&made.history), &settings);
-            assert_eq!((report.verdict, report.figures.get("certified")), (verdict, Some(&1.0)), "{model}");
+            let report = named(model).unwrap().check(&Run::imported(&made.history), &settings);
+            assert_eq!((report.verdict, report.metrics.get("certified")), (verdict, Some(&1.0)), "{model}");
         }
     }
     assert!(certifies("linearizable") && certifies("list-append") && certifies("set-add") && certifies("etcd"));
@@ -145,7 +145,7 @@ fn only_an_error_that_means_empty_shows_that_a_queue_lost_an_element() {
              {{:process 0, :type :invoke, :f :dequeue}} {{:process 0, :type :fail, :f :dequeue, :error {error}}}"
         );
         let history = read(text.as_bytes(), &Options::default()).unwrap();
-        let report = named("total-queue").unwrap().judge(&Run::imported(&history), &Settings::default());
+        let report = named("total-queue").unwrap().check(&Run::imported(&history), &Settings::default());
         assert_eq!(report.verdict, verdict, "{error}");
     }
 }

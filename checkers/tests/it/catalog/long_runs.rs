@@ -1,6 +1,6 @@
 //! Runs that are long enough for concurrent checkers, or too long for the memory budget.
 
-use duress_checker_api::{Checker, Examiner, Run, RunView, Settings, Verdict, examine_view};
+use duress_checker_api::{Checker, Examiner, Run, RunView, Settings, Verdict, run_checker};
 use duress_checker_fixtures::parse;
 use duress_core::history::packed::PackedRun;
 use duress_core::history::{Event, jsonl};
@@ -19,8 +19,8 @@ fn checkers() -> Vec<Box<dyn Checker>> {
 fn concurrent_checkers_report_in_their_order() {
     let packed: PackedRun = events(51_000, "2 c1/n1 read x : 5 6 ok 7").into_iter().collect();
     let (run, settings) = (RunView::packed(&packed).unwrap(), Settings::default());
-    let in_turn = checkers().into_iter().map(|checker| examine_view(checker.as_ref(), &run, &settings).into_report());
-    let results = Examiner::new(checkers()).decide_view(&run, &settings).results;
+    let in_turn = checkers().into_iter().map(|checker| run_checker(checker.as_ref(), &run, &settings));
+    let results = Examiner::new(checkers()).decide(&run, &settings).results;
     assert_eq!((results.verdict, results.reports), (Verdict::Invalid, in_turn.collect()));
 }
 
@@ -31,7 +31,7 @@ fn a_violation_that_needs_no_operations_survives_the_memory_budget() {
         events.iter().for_each(|event| jsonl::write(event, &mut text).unwrap());
         let packed = PackedRun::read(&mut &text[..], 4096).unwrap().unwrap();
         let examiner = Examiner::new(checkers());
-        let decision = examiner.decide_view(&RunView::packed(&packed).unwrap(), &Settings::default());
+        let decision = examiner.decide(&RunView::packed(&packed).unwrap(), &Settings::default());
         let whole = examiner.decide(&Run::new(&events, false).unwrap(), &Settings::default());
         for decision in [&decision, &whole] {
             assert!(decision.violations.iter().map(|violation| &violation.checker).eq(violations), "{decision:?}");

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use duress_catalog::models::{examine_packed, named};
+use duress_checker_api::run_checker;
 use duress_checker_api::{Run, RunView, Settings, Verdict};
 use duress_core::history::packed::PackedRun;
 use duress_core::history::{Event, EventKind, Function, Invocation, Op, Process, Value};
@@ -69,7 +70,7 @@ fn packed_rows_give_the_reports_of_the_ordinary_checkers() {
         let packed = compact::read((text.clone() + &padding).as_bytes(), None, &Options::default()).unwrap();
         for model in [container, "total-queue", "bag"] {
             let Some(examination) = examine_packed(model, &packed, &settings) else { continue };
-            let report = examination.into_report();
+            let report = examination;
             let ordinary =
                 duress_checker_api::run_checker(named(model).unwrap(), &Run::imported(packed.expanded()), &settings);
             assert_eq!(report, ordinary, "seed {seed}\n{text}");
@@ -101,8 +102,8 @@ fn every_linearizability_model_examines_a_packed_run_like_its_operations() {
                 events.insert(at, Event { time: events[at].time, kind });
             }
             let (run, packed): (_, PackedRun) = (Run::new(&events, false).unwrap(), events.iter().cloned().collect());
-            let examination = model.examine_view(&RunView::packed(&packed).unwrap(), &settings);
-            assert_eq!(examination, model.examine(&run, &settings), "{name}, seed {seed}");
+            let examination = run_checker(model, RunView::packed(&packed).unwrap(), &settings);
+            assert_eq!(examination, run_checker(model, &run, &settings), "{name}, seed {seed}");
             verdicts.insert(examination.verdict);
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use duress_checker_api::run_checker;
 use duress_checker_api::{Checker, RegisterOp, Run, RunView, Settings};
 use duress_checker_fixtures::parse;
 use duress_core::history::packed::PackedRun;
@@ -100,9 +101,9 @@ fn the_figures_of_a_run_follow_their_definitions() {
         let events = parse(&text);
         let (run, packed): (_, PackedRun) = (Run::new(&events, false).unwrap(), events.iter().cloned().collect());
         for view in [RunView::from(&run), RunView::packed(&packed).unwrap()] {
-            let reports = checkers.map(|checker| checker.examine_view(&view, &Settings::default()));
+            let reports = checkers.map(|checker| run_checker(checker, &view, &Settings::default()));
             for (name, expected) in definitions(&run) {
-                let found = reports.iter().find_map(|report| report.figures.get(name).copied());
+                let found = reports.iter().find_map(|report| report.metrics.get(name).copied());
                 assert_eq!(found, expected, "{name} of seed {seed}\n{text}");
                 seen.insert((name, found.map(|figure| figure > 0.0)));
             }

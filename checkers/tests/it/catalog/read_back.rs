@@ -21,6 +21,6 @@ fn written_keys_are_counted_and_an_unreadable_one_is_unknown() {
         let events = parse(&format!("{writes}\n{last}"));
         let results = check_all(&Run::new(&events, false).unwrap(), &[], &Settings::default());
         let report = results.reports.iter().find(|report| report.checker == "read-back").unwrap();
-        assert_eq!((report.verdict, report.coverage()[0].to_string().as_str()), (verdict, coverage), "{last}");
+        assert_eq!((report.verdict, report.coverage[0].to_string().as_str()), (verdict, coverage), "{last}");
     }
 }

@@ -15,7 +15,7 @@ impl Checker for Fixed {
     fn about(&self) -> &'static str {
         "returns a fixed report"
     }
-    fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
+    fn check(&self, _: &Run<'_>, _: &Settings) -> Report {
         self.0.clone()
     }
 }
@@ -29,7 +29,7 @@ impl Checker for Panics {
     fn about(&self) -> &'static str {
         "panics"
     }
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         panic!("operation {} is odd", run.operations.len())
     }
 }

@@ -43,7 +43,7 @@ fn an_empty_file_is_unknown_unless_its_program_is_shown_to_have_no_buffer() {
         for (writer, was_killed, text) in &files {
             assertions.read(&source(writer.clone(), *was_killed), Ok(text.as_bytes()));
         }
-        assert_eq!(assertions.examination().into_report().verdict, verdict, "{files:?}");
+        assert_eq!(assertions.examination().verdict, verdict, "{files:?}");
     }
 }
 
@@ -74,7 +74,7 @@ fn a_sometimes_assertion_passes_only_if_it_was_true() {
         for (hit, holds, result) in
             [(false, false, "never reached"), (true, false, "never true"), (true, true, "passed")]
         {
-            let report = read(&record("a", "sometimes", [hit, must_hit, holds])).examination().into_report();
+            let report = read(&record("a", "sometimes", [hit, must_hit, holds])).examination();
             assert_eq!(report.tables[0].rows, [["a", "sometimes", result]], "must_hit: {must_hit}");
         }
     }
@@ -97,6 +97,6 @@ fn a_damaged_file_is_never_valid_and_hides_no_failure() {
         ("{\"antithesis_assert\": 7}\n".into(), Unknown),
         ("[".repeat(100_000), Unknown),
     ] {
-        assert_eq!(read(&file).examination().into_report().verdict, verdict, "{file:.200}");
+        assert_eq!(read(&file).examination().verdict, verdict, "{file:.200}");
     }
 }

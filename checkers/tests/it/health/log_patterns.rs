@@ -155,7 +155,7 @@ fn a_fault_excuses_only_the_aborts_that_it_can_cause() {
     for (text, kinds, verdict) in cases {
         let report = search(text, kinds, &[], &[]);
         assert_eq!(report.verdict, *verdict, "{text} under {kinds:?}");
-        assert_eq!(report.figures["expected"], f64::from(*verdict == Valid), "{text} under {kinds:?}");
+        assert_eq!(report.metrics["expected"], f64::from(*verdict == Valid), "{text} under {kinds:?}");
     }
 }
 
@@ -169,14 +169,14 @@ fn a_fault_excuses_only_the_aborts_between_its_injection_and_the_recovery() {
         search.locate_faults(vec![position(0, None), position(1, Some(1)), position(3, None)]);
         search.search(log(&ABORT.repeat(4)));
         let report = search.report();
-        assert_eq!([report.figures["expected"], report.figures["failures"]], [expected, 4.0 - expected], "{kind}");
+        assert_eq!([report.metrics["expected"], report.metrics["failures"]], [expected, 4.0 - expected], "{kind}");
     }
 }
 
 #[test]
 fn a_scenario_adds_and_ignores_patterns() {
     let text = "hash mismatch at 7\r\npanic: known\nTraceback (most recent call last):\nKeyError: 'x'\n";
-    let count = |add, ignore| ["failures", "ignored"].map(|name| search(text, &[], add, ignore).figures[name]);
+    let count = |add, ignore| ["failures", "ignored"].map(|name| search(text, &[], add, ignore).metrics[name]);
     assert_eq!(count(&[], &[]), [2.0, 0.0]);
     assert_eq!(count(&[], &["(known)?"]), [1.0, 1.0]);
     assert_eq!(count(&[r"^hash mismatch at \d+$", "known"], &[]), [3.0, 0.0]);
@@ -211,9 +211,9 @@ fn a_match_is_found_once_wherever_a_block_ends() {
         let lines_before = if filler == "\n" { BLOCK - offset } else { 0 };
         let text = [&filler.repeat(BLOCK - offset), crash, &filler.repeat(BLOCK / 8)].concat();
         let report = search(&text, &[], &[], &[]);
-        assert_eq!(report.figures["failures"], 1.0, "{filler:?} {offset}");
+        assert_eq!(report.metrics["failures"], 1.0, "{filler:?} {offset}");
         assert!(report.summary.contains(&format!("n1, line {}:", lines_before + 1)), "{}", report.summary);
-        assert_eq!(report.coverage()[0].examined, text.len());
+        assert_eq!(report.coverage[0].examined, text.len());
     }
 }
 
@@ -226,7 +226,7 @@ fn a_log_that_was_not_searched_makes_the_verdict_unknown() {
             search.search(Log { size: 5, contents: Err(io::ErrorKind::PermissionDenied.into()), ..log("") });
         }
         let report = search.report();
-        assert!(!report.coverage()[0].is_complete());
+        assert!(!report.coverage[0].is_complete());
         report.verdict
     };
     assert_eq!(verdict("fine\n", MINUTE), Unknown);
@@ -238,7 +238,7 @@ fn a_log_that_was_not_searched_makes_the_verdict_unknown() {
 fn literal_patterns_are_counted_and_quoted() {
     let many = "memory allocation of 7 bytes failed\n".to_owned() + &"fatal error: \u{1b}[31m\n".repeat(25);
     let report = check([("n1", "fine\n"), ("n2", &*without(&many, OUT_OF_MEMORY))], FAILURES);
-    assert_eq!((report.verdict, report.figures["failures"]), (Invalid, 25.0));
+    assert_eq!((report.verdict, report.metrics["failures"]), (Invalid, 25.0));
     assert!(report.summary.ends_with("n2, line 2: fatal error:"), "{}", report.summary);
     assert_eq!(report.explanation.last().map(String::as_str), Some("… and 15 more"));
 }

@@ -11,7 +11,7 @@ fn rows(facts: &[&str]) -> Vec<String> {
         Event { time: Time(0), kind: EventKind::Fact(fact) }
     };
     let events: Vec<Event> = facts.iter().map(event).collect();
-    let report = Stats { min_ok: 0 }.judge(&Run::new(&events, false).unwrap(), &Settings::default());
+    let report = Stats { min_ok: 0 }.check(&Run::new(&events, false).unwrap(), &Settings::default());
     let tables = report.tables.iter().filter(|table| table.title == MEASUREMENTS);
     tables.flat_map(|table| &table.rows).map(|row| row.join(" | ")).collect()
 }

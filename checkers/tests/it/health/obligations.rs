@@ -62,7 +62,7 @@ fn fault_totals_come_from_the_plan() {
             &events,
         );
         assert_eq!(unmet(&decision), expected);
-        assert_eq!(decision.results.reports[0].coverage()[0].to_string(), "1 of 3 faults injected");
+        assert_eq!(decision.results.reports[0].coverage[0].to_string(), "1 of 3 faults injected");
     }
 }
 
@@ -74,5 +74,5 @@ fn an_abandoned_fault_is_recognized_by_its_description_alone() {
     ];
     let report = examine(FaultsVerified, &stored.map(|line| jsonl::event(line.as_bytes()).unwrap())).results.reports;
     assert_eq!(report[0].summary, "fault 1: kill: not injected: no leader.");
-    assert_eq!(report[0].coverage()[0].to_string(), "0 of 1 faults injected");
+    assert_eq!(report[0].coverage[0].to_string(), "0 of 1 faults injected");
 }

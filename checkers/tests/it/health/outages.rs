@@ -19,7 +19,7 @@ fn stats(other_fault: &str, load: &[Requests]) -> Report {
             text += &format!("{at} c1/n1 write a 1 : {at} {} {outcome}\n", at + latency);
         }
     }
-    Stats { min_ok: 0 }.judge(&Run::new(&duress_checker_fixtures::parse(&text), false).unwrap(), &Settings::default())
+    Stats { min_ok: 0 }.check(&Run::new(&duress_checker_fixtures::parse(&text), false).unwrap(), &Settings::default())
 }
 
 fn rows(report: &Report) -> &[Vec<String>] {
@@ -35,7 +35,7 @@ fn check(load: &[Requests], cells: [&str; 2], metrics: [Option<u32>; 2]) {
     let report = stats("", load);
     assert_eq!(rows(&report)[0][2..], cells);
     for names in [["fault_1_outage_ms", "fault_1_failover_ms"], ["longest_fault_outage_ms", "longest_failover_ms"]] {
-        assert_eq!(names.map(|name| report.figures.get(name).map(|millis| *millis as u32)), metrics);
+        assert_eq!(names.map(|name| report.metrics.get(name).map(|millis| *millis as u32)), metrics);
     }
 }
 
@@ -95,15 +95,15 @@ fn two_outages_give_the_mean_times_between_failures_and_to_repair() {
     let load = [steady(0..1000, OK), steady(1000..2000, DOWN), steady(2000..6000, OK), steady(6000..6500, DOWN)];
     let report =
         stats("", &[&load[..], &[steady(6500..9990, OK), (8001..8002, 1, 1000, OK), (9991..9992, 1, 9, OK)]].concat());
-    let figures = ["outages", "mtbf_ms", "mttr_ms", "uptime_share"].map(|name| report.figures[name]);
+    let figures = ["outages", "mtbf_ms", "mttr_ms", "uptime_share"].map(|name| report.metrics[name]);
     assert_eq!(figures, [2.0, 4248.0, 752.0, 0.8496]);
-    assert_eq!(report.figures["latency_p99.9_ms"], 1000.0);
+    assert_eq!(report.metrics["latency_p99.9_ms"], 1000.0);
 }
 
 #[test]
 fn without_an_outage_there_is_no_mtbf() {
     // One slow request in more than a thousand is beyond the percentile.
-    let figures = stats("", &[(0..5000, 2, 1, OK), (101..102, 1, 50, OK)]).figures;
+    let figures = stats("", &[(0..5000, 2, 1, OK), (101..102, 1, 50, OK)]).metrics;
     assert_eq!([figures["outages"], figures["uptime_share"], figures["latency_p99.9_ms"]], [0.0, 1.0, 1.0]);
     assert!(!figures.contains_key("mtbf_ms") && !figures.contains_key("mttr_ms"));
 }
@@ -117,7 +117,7 @@ fn closed_loop(faults: &str, outcome: &str, latency: impl Fn(usize) -> usize) ->
         at += latency(at) + 1;
     }
     let events = duress_checker_fixtures::parse(&text);
-    let figures = Stats { min_ok: 0 }.judge(&Run::new(&events, false).unwrap(), &Settings::default()).figures;
+    let figures = Stats { min_ok: 0 }.check(&Run::new(&events, false).unwrap(), &Settings::default()).metrics;
     ["availability", "outages", "longest_outage_ms"].map(|name| figures[name])
 }
 
@@ -130,7 +130,7 @@ fn a_slow_service_is_available_and_a_blocked_one_is_not() {
     assert_eq!(closed_loop("", "fail lock-held", |_| 9), [1.0, 0.0, 0.0], "declined");
     assert_eq!(closed_loop(FAULT, OK, under_fault(3000)), [0.7, 1.0, 3000.0], "blocked");
     let slow_writes = [steady(0..1000, OK), (1000..4000, 100, 700, OK), steady(4000..5000, OK)];
-    assert_eq!(stats("", &slow_writes).figures["availability"], 1.0, "many clients");
+    assert_eq!(stats("", &slow_writes).metrics["availability"], 1.0, "many clients");
 }
 
 #[test]

@@ -99,7 +99,7 @@ fn elements_are_stable_lost_or_never_read() {
         }
         let reported = ["stable", "lost", "never_read", "stale"].map(|name| metric(&report, name));
         assert_eq!(reported, [stable, lost, never, stale], "{n}: {report:?}");
-        assert_eq!(report.figures.get("stable_max_ms").map(|ms| *ms as u64), latencies.into_iter().max(), "{n}");
+        assert_eq!(report.metrics.get("stable_max_ms").map(|ms| *ms as u64), latencies.into_iter().max(), "{n}");
         let expected = match (lost, stable) {
             (1.., _) => Verdict::Invalid,
             (_, 0) => Verdict::Unknown,

@@ -24,9 +24,9 @@ fn check(entries: &str, verdict: Verdict, anomalies: &[&str]) {
         }
     };
     let history = read(entries.split(';').map(entry).collect::<String>().as_bytes(), &Options::default()).unwrap();
-    let report = named("kafka").unwrap().judge(&Run::imported(&history), &Settings::default());
+    let report = named("kafka").unwrap().check(&Run::imported(&history), &Settings::default());
     let is_anomaly = |name: &str| !["sent", "polled", "violations"].contains(&name) && !name.starts_with("coverage");
-    let found = report.figures.iter().filter(|(name, count)| is_anomaly(name) && **count > 0.0);
+    let found = report.metrics.iter().filter(|(name, count)| is_anomaly(name) && **count > 0.0);
     let found: Vec<&str> = found.map(|(name, _)| name.as_str()).collect();
     assert_eq!((report.verdict, &found[..]), (verdict, anomalies), "{}", report.summary);
 }

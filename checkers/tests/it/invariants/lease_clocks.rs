@@ -22,7 +22,7 @@ fn verdict(fault: &str, metrics: &[(&str, f64)]) -> Verdict {
         }
     }
     let run = Run::new(&events, false).unwrap();
-    MutualExclusion { fencing: true, regrants: false }.judge(&run, &Settings::default()).verdict
+    MutualExclusion { fencing: true, regrants: false }.check(&run, &Settings::default()).verdict
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn checker(data: DataType, order: WriteOrder, max_lag_ms: u64) -> LostWrites {
 }
 
 fn verdict(checker: &LostWrites, history: &str) -> Verdict {
-    checker.judge(&Run::new(&parse(history), false).unwrap(), &Settings::default()).verdict
+    checker.check(&Run::new(&parse(history), false).unwrap(), &Settings::default()).verdict
 }
 
 #[derive(Clone, Copy)]

@@ -82,7 +82,7 @@ fn assert_verdicts(target: &Opts, cases: &[(&str, Verdict)]) {
     for (steps, expected) in cases {
         let (events, checkers) = (history(steps), checkers(target));
         let [checker] = &checkers[..] else { panic!("expected one checker") };
-        let report = checker.judge(&Run::new(&events, false).unwrap(), &Settings::default());
+        let report = checker.check(&Run::new(&events, false).unwrap(), &Settings::default());
         assert_eq!(report.verdict, *expected, "{steps}\n{report:#?}");
     }
 }

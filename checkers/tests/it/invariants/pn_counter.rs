@@ -20,7 +20,7 @@ fn check_steps(steps: &[Step], budget: Budget) -> Report {
         Step::TimedOutAdd(amount) => OpSpec::new("add", Value::Int(amount), Outcome::Info, Value::Nil),
         Step::Read(count) => OpSpec::new("read", Value::Nil, Outcome::Ok, Value::Int(count)),
     });
-    named("pn-counter").unwrap().judge(&Run::imported(&history), &Settings { budget, ..Settings::default() })
+    named("pn-counter").unwrap().check(&Run::imported(&history), &Settings { budget, ..Settings::default() })
 }
 
 fn adds_then_read(amounts: &[i64], count: i64) -> Vec<Step> {

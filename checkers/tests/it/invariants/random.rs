@@ -125,13 +125,13 @@ pub(crate) fn check(model: &str, history: &Imported) -> Report {
 pub(crate) fn check_with(model: &str, history: &Imported, permits: Option<u64>) -> Report {
     let report = named(model)
         .expect("the model exists")
-        .judge(&Run::imported(history), &Settings { permits, ..Settings::default() });
+        .check(&Run::imported(history), &Settings { permits, ..Settings::default() });
     assert!(report.core.iter().all(|at| *at < history.operations.len()));
     report
 }
 
 pub(crate) fn metric(report: &Report, name: &str) -> u64 {
-    report.figures[name] as u64
+    report.metrics[name] as u64
 }
 
 /// Counts how often each verdict came up: a test that never sees one of them tests nothing.

@@ -348,7 +348,7 @@ fn staleness_matches_oracle() {
         assert_eq!(metric(&report, "most_versions"), max_versions as u64, "{n}: {report:?}\n{all:?}");
         assert_eq!(metric(&report, "stale_reads"), reads().filter(|read| !between(*read).is_empty()).count() as u64);
         let oldest = reads().filter_map(|read| Some(op(read).invoked.index - between(read).into_iter().min()?)).max();
-        assert_eq!(report.figures.get("stale_max_ms").map(|ms| *ms as u64), oldest, "{n}");
+        assert_eq!(report.metrics.get("stale_max_ms").map(|ms| *ms as u64), oldest, "{n}");
         let k = (1..).find(|k| k_atomic(&history, &all, *k, &mut Vec::new())).unwrap() as u64;
         let (low, high) = (metric(&report, "k_at_least"), metric(&report, "k_at_most"));
         assert!(low <= k && k <= high, "{n}: {low} <= {k} <= {high}\n{all:?}");

@@ -18,7 +18,7 @@ fn check(model: &str, lines: &str) -> Report {
     let history = read(text.as_bytes(), &options).expect("the history parses");
     named(model)
         .expect("the model exists")
-        .judge(&Run::imported(&history), &Settings { permits: Some(1), ..Settings::default() })
+        .check(&Run::imported(&history), &Settings { permits: Some(1), ..Settings::default() })
 }
 
 fn invalid(model: &str, lines: &str, core: &[usize], expected: &[&str]) {
@@ -143,7 +143,7 @@ fn exceptions_are_counted_by_class() {
          {{:process 1, :type :invoke, :f :read}}\n{{:process 1, :type :info, :f :read, :error :late, :exception {thrown}}}"
     );
     let history = read(text.as_bytes(), &Options::default()).expect("the history parses");
-    let report = named("exceptions").expect("the model exists").judge(&Run::imported(&history), &Settings::default());
+    let report = named("exceptions").expect("the model exists").check(&Run::imported(&history), &Settings::default());
     let kinds: Vec<&str> = report.tables[0].rows.iter().map(|row| row[1].as_str()).collect();
     assert_eq!(kinds, [":late", "java.net.SocketException"]);
 }

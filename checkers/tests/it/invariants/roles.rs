@@ -25,7 +25,7 @@ const FOLLOWER_WRITES: &str = "
 
 fn check(parts: &[&str]) -> Report {
     let events = parse(&parts.join("\n"));
-    SplitBrain.judge(&Run::new(&events, false).unwrap(), &Settings::default())
+    SplitBrain.check(&Run::new(&events, false).unwrap(), &Settings::default())
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn verdicts() {
 fn the_counterexample_is_three_writes() {
     let report = check(&[TWO_LEADERS, ALTERNATING]);
     assert_eq!(report.core, [0, 1, 2]);
-    assert_eq!(report.coverage()[0].to_string(), "3 of 3 writes attributed");
+    assert_eq!(report.coverage[0].to_string(), "3 of 3 writes attributed");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn a_custom_operation_conflicts_unless_it_is_known_to_read() {
             }
         }
         let checker = CustomSplitBrain { updates: [(name, declared)].into() };
-        let report = checker.judge(&Run::new(&events, false).unwrap(), &Settings::default());
+        let report = checker.check(&Run::new(&events, false).unwrap(), &Settings::default());
         assert_eq!(report.verdict, verdict, "{name} {declared:?}");
     }
 }

@@ -162,7 +162,7 @@ fn the_table_of_suspicions_is_measured() {
             .unwrap();
         let text: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         let reports = text["results"]["reports"].as_array().unwrap();
-        let metrics = &reports.iter().find(|report| report["checker"] == "detection").unwrap()["figures"];
+        let metrics = &reports.iter().find(|report| report["checker"] == "detection").unwrap()["metrics"];
         let metric = |name: &str| metrics[name].as_f64().unwrap();
         assert_eq!((metric("detections"), metric("misses")), (3.0, 0.0), "{timeout}: {metrics}");
         let adaptive = if adaptive { ", `adaptive`" } else { "" };

@@ -216,5 +216,5 @@ fn a_simulation_answers_more_than_65536_final_reads() {
           workload: {kind: register, ops: 34000, ops_per_key: 1, mix: {write: 1}, concurrency: 50}}",
     );
     let run = here.json("run s.yaml --backend sim --no-report", 0);
-    assert!(report(&run["results"], "stats")["figures"]["read_ok"].as_f64() > Some(65_536.0), "{run:#}");
+    assert!(report(&run["results"], "stats")["metrics"]["read_ok"].as_f64() > Some(65_536.0), "{run:#}");
 }

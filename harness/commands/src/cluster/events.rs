@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use clap::Args;
 use duress_core::history::Event;
-use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Phase, Stage, jsonl};
 use duress_engine::Failure;
 use duress_fault::Kind;
@@ -58,7 +57,7 @@ fn describe(event: &EventKind) -> Option<String> {
                 Stage::End if Kind::named(&fault.kind).is_some_and(Kind::is_admin) => "ended",
                 Stage::End => "healed",
             };
-            format!("fault {} {word}: {}", fault.fault, standard_description(&fault.what))
+            format!("fault {} {word}: {}", fault.fault, fault.what)
         }
         EventKind::Evidence(evidence) => {
             let word = if evidence.proven { "verified" } else { "NOT VERIFIED" };

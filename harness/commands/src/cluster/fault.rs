@@ -3,9 +3,8 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
-use duress_core::history::fault_names::standard_description;
 use duress_engine::{Failure, program, scenario};
 use duress_fault::{Fault, Kind};
 use duress_operate::faults::{from_arguments, to_inline_yaml};
@@ -70,9 +69,7 @@ pub(crate) struct AddArgs {
 }
 
 fn kinds() -> PossibleValuesParser {
-    PossibleValuesParser::new(
-        Kind::ALL.iter().map(|(kind, _)| PossibleValue::new(kind.standard_name()).alias(kind.name())),
-    )
+    PossibleValuesParser::new(Kind::ALL.iter().map(|(kind, _)| kind.name()))
 }
 
 // Options shared by the commands that inject faults.
@@ -80,7 +77,7 @@ fn kinds() -> PossibleValuesParser {
 pub(crate) struct InjectArgs {
     /// Heal the fault after this time [default: 5m, if it needs a duration]
     #[arg(long = "for", value_name = "DURATION")]
-    lasts: Option<String>,
+    duration: Option<String>,
     /// Show the fault without injecting it
     #[arg(long)]
     dry_run: bool,
@@ -100,7 +97,7 @@ pub(crate) fn faults(command: &FaultSubcommand) -> Result<ExitCode, Failure> {
             let StatusReply { status, .. } = cluster_args.cluster()?.request(&ClusterRequest::Status)?;
             let print_text = || {
                 for fault in &status.faults {
-                    println!("{:>4}  {}", fault.number, standard_description(&fault.what));
+                    println!("{:>4}  {}", fault.number, fault.what);
                 }
                 if status.faults.is_empty() {
                     println!("no active faults");
@@ -126,25 +123,25 @@ pub(super) fn parse(scenario: &Scenario, text: &str) -> Result<Fault, Failure> {
 }
 
 fn inject(fault: &Value, options: &InjectArgs) -> Result<ExitCode, Failure> {
-    let lasts = options.lasts.as_deref().unwrap_or(DEFAULT_DURATION);
-    let duration = scenario::duration("--for", lasts)?;
+    let period = options.duration.as_deref().unwrap_or(DEFAULT_DURATION);
+    let duration = scenario::duration("--for", period)?;
     let (cluster, scenario) = scenario(&options.cluster_args)?;
     let text = to_inline_yaml(fault);
     let fault = parse(&scenario, &text)?;
     let kind = fault.kind();
-    if options.lasts.is_some() && kind.is_permanent() {
+    if options.duration.is_some() && kind.is_permanent() {
         return Err(Failure::Usage(format!("{kind} is never undone; remove --for")));
     }
-    let is_timed = options.lasts.is_some() || scenario.target.needs_duration(&fault);
+    let is_timed = options.duration.is_some() || scenario.target.needs_duration(&fault);
     if options.dry_run {
-        let span = if is_timed { format!(" for {lasts}") } else { String::new() };
-        println!("{}: would inject {kind:#}{span}: {text}", cluster.name);
+        let span = if is_timed { format!(" for {period}") } else { String::new() };
+        println!("{}: would inject {kind}{span}: {text}", cluster.name);
         return Ok(ExitCode::SUCCESS);
     }
     let duration = if is_timed { duration } else { Duration::ZERO };
     let injected: FaultEvidence = cluster.request(&ClusterRequest::Inject { fault: text, duration })?;
     let heals = match is_timed {
-        true => format!("The fault heals in {lasts}, or with `{} heal {}`", program::name(), injected.number),
+        true => format!("The fault heals in {period}, or with `{} heal {}`", program::name(), injected.number),
         false => "The fault has ended, and there is nothing to heal".into(),
     };
     print_evidence(
@@ -188,5 +185,5 @@ pub(crate) struct HostFaultArgs {
 pub(crate) fn inject_on_hosts(kind: Kind, args: &HostFaultArgs) -> Result<ExitCode, Failure> {
     let hosts: Vec<&str> = args.who.split(',').collect();
     let hosts = if let [one] = hosts[..] { one.into() } else { json!(hosts) };
-    inject(&json!({ kind.standard_name(): hosts }), &args.options)
+    inject(&json!({ kind.name(): hosts }), &args.options)
 }

@@ -46,11 +46,11 @@ pub(crate) fn leave(MemberArgs { node, cluster_args }: &MemberArgs) -> Result<Ex
     let members = status.nodes.iter().filter(|one| !is_absent(one)).count();
     let running = status.nodes.iter().filter(|one| one.state == "running").count();
     let (kind, outcome) = if !scenario.target.can_leave(node) {
-        (Kind::Crash, "was only stopped: the target cannot remove it from the membership")
+        (Kind::Kill, "was only stopped: the target cannot remove it from the membership")
     } else if members == 1 {
-        (Kind::Crash, "was only stopped: the last member cannot be removed")
+        (Kind::Kill, "was only stopped: the last member cannot be removed")
     } else if 2 * running <= members {
-        (Kind::Crash, "was only stopped: a removal needs a running majority")
+        (Kind::Kill, "was only stopped: a removal needs a running majority")
     } else {
         (Kind::RemoveNode, "was removed from the membership")
     };
@@ -67,7 +67,7 @@ pub(crate) fn leave(MemberArgs { node, cluster_args }: &MemberArgs) -> Result<Ex
 pub(crate) fn join(MemberArgs { node, cluster_args }: &MemberArgs) -> Result<ExitCode, Failure> {
     let (cluster, scenario) = scenario(cluster_args)?;
     let StatusReply { status, .. } = cluster.request(&ClusterRequest::Status)?;
-    let active = faults_on(&cluster, &status, node, &[Kind::Crash, Kind::RemoveNode, Kind::ReplaceNode])?;
+    let active = faults_on(&cluster, &status, node, &[Kind::Kill, Kind::RemoveNode, Kind::ReplaceNode])?;
     let was_absent = status.nodes.iter().any(|one| one.name == *node && is_absent(one));
     let has_left = !active.is_empty();
     let (verb, faults): (_, Vec<FaultEvidence>) = match (has_left, was_absent) {

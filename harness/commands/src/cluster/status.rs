@@ -4,7 +4,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use duress_core::history::fault_names::standard_description;
 use duress_engine::Failure;
 use duress_operate::protocol::{ClusterRequest, StatusReply};
 use duress_operate::registry::RegisteredCluster;
@@ -104,7 +103,7 @@ fn render(name: &str, snapshot: &RunStatus, violated: bool, rate: Option<f64>, w
         table.build().with(Style::blank())
     );
     for fault in &snapshot.faults {
-        text += &format!("fault {}: {}\n", fault.number, standard_description(&fault.what));
+        text += &format!("fault {}: {}\n", fault.number, fault.what);
     }
     if snapshot.faults.is_empty() {
         text += "no active faults\n";

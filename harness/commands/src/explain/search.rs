@@ -67,7 +67,7 @@ fn exact(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
 
 /// The description that `list` gives for a name, with the matching row of a documentation table.
 fn listed(pages: Pages, topic: &str) -> Option<(&'static str, String)> {
-    let topic = duress_fault::RENAMED.iter().find(|(_, old)| *old == topic).map_or(topic, |(new, _)| new);
+    let topic = duress_core::migration::names::current(topic);
     let description = list::description(topic)?;
     let first = |line: &str| line.strip_prefix('|')?.split('|').next().map(|cell| cell.trim().replace('`', ""));
     let row = |(page, text): &(&'static str, &'static str)| {

@@ -40,7 +40,7 @@ impl<'a> Progress<'a> {
         }
         let HuntRequest { options, backend, resume, progress, .. } = self.request;
         println!("{}", describe(hunt.scenario()));
-        let added: Vec<&str> = hunt.additional_faults().iter().map(|kind| kind.standard_name()).collect();
+        let added: Vec<&str> = hunt.additional_faults().iter().map(|kind| kind.name()).collect();
         let draws_faults = hunt.scenario().has_default_faults() && backend.as_deref().is_none_or(|name| name == SIM);
         if !added.is_empty() {
             println!("Additional faults: {}", added.join(", "));
@@ -98,7 +98,7 @@ impl<'a> Progress<'a> {
                 println!("{clock}  seed {}, {}: {result}", seed(run), faults(run))
             }
             HuntEvent::Ran(_, run, result) => {
-                println!("{clock}  {} in {}, {}: {result}", faults(run), format_duration(run.time), load(run))
+                println!("{clock}  {} in {}, {}: {result}", faults(run), format_duration(run.duration), load(run))
             }
             HuntEvent::RegressionFailed(Origin::Derived(_), file) => {
                 println!("A regression case in {} still fails", file.display())
@@ -155,7 +155,7 @@ fn faults(scenario: &Scenario) -> String {
     let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
     let mut kinds: Vec<_> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();
     kinds.sort_unstable();
-    let counts: Vec<_> = kinds.chunk_by(|a, b| a == b).map(|same| format!("{} {:#}", same.len(), same[0])).collect();
+    let counts: Vec<_> = kinds.chunk_by(|a, b| a == b).map(|same| format!("{} {}", same.len(), same[0])).collect();
     let faults = if counts.is_empty() { "no faults".into() } else { counts.join(" + ") };
     match scenario.rounds().count() {
         1 => faults,

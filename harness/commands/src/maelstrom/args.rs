@@ -214,7 +214,7 @@ impl TestArgs {
             json: self.json,
             ..ScenarioArgs::default()
         };
-        let (time, backend, pcap, reports) = (options.time, self.backend.clone(), self.pcap, self.reports.clone());
+        let (time, backend, pcap, reports) = (options.duration, self.backend.clone(), self.pcap, self.reports.clone());
         let run = RunArgs {
             scenario_args,
             time,

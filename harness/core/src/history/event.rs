@@ -1,7 +1,5 @@
 //! The events of a run.
 
-mod released;
-
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -65,9 +63,8 @@ pub struct Header {
 }
 
 impl Header {
-    /// The version that this crate writes, and the newest that it reads. Version 1 had a closed list
-    /// of nine operations.
-    pub const VERSION: u32 = 2;
+    /// The version that this crate writes, and the newest that it reads.
+    pub const VERSION: u32 = 3;
 }
 
 /// The placement of a process.
@@ -116,7 +113,7 @@ impl fmt::Display for Outcome {
 
 /// The end of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::Completion")]
+#[serde(from = "crate::migration::history::StoredCompletion")]
 pub struct Completion {
     /// The invoking process.
     pub process: Process,
@@ -139,77 +136,6 @@ pub struct Completion {
     pub term: Option<u64>,
 }
 
-/// Events as any release has stored them.
-mod stored {
-    use std::collections::BTreeMap;
-
-    use serde::Deserialize;
-    use smol_str::SmolStr;
-
-    use super::released;
-    use crate::history::{Host, Op, Outcome, Process, Stage, Value};
-
-    #[derive(Deserialize)]
-    pub(super) struct Evidence {
-        fault: u64,
-        stage: Stage,
-        proven: bool,
-        what: String,
-        #[serde(default)]
-        measured: BTreeMap<SmolStr, f64>,
-    }
-
-    impl From<Evidence> for super::Evidence {
-        fn from(Evidence { fault, stage, proven, what, mut measured }: Evidence) -> super::Evidence {
-            // Some histories mark an abandoned fault only in its description.
-            if !proven && measured.is_empty() && released::is_not_injected(&what) {
-                measured.insert(super::Evidence::NOT_INJECTED.into(), 1.0);
-            }
-            super::Evidence { fault, stage, proven, what, measured }
-        }
-    }
-
-    #[derive(Deserialize)]
-    pub(super) struct Completion {
-        process: Process,
-        outcome: Outcome,
-        #[serde(flatten)]
-        op: Op,
-        #[serde(default)]
-        result: Value,
-        #[serde(default)]
-        ret: Option<Ret>,
-        #[serde(default)]
-        error: Option<SmolStr>,
-        #[serde(default)]
-        by: Option<Host>,
-        #[serde(default)]
-        term: Option<u64>,
-    }
-
-    /// A result of format 1.
-    #[derive(Deserialize)]
-    #[serde(rename_all = "kebab-case")]
-    enum Ret {
-        Done,
-        Value(Value),
-        Elements(Value),
-        Token(Value),
-    }
-
-    impl From<Completion> for super::Completion {
-        fn from(stored: Completion) -> super::Completion {
-            let Completion { process, outcome, op, result, ret, error, by: node, term } = stored;
-            let result = match ret {
-                None => result,
-                Some(Ret::Done) => Value::Nil,
-                Some(Ret::Value(value) | Ret::Elements(value) | Ret::Token(value)) => value,
-            };
-            super::Completion { process, outcome, op, result, error, node, term }
-        }
-    }
-}
-
 /// Whether a fault begins or ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -227,7 +153,7 @@ pub struct FaultEvent {
     pub fault: u64,
     /// Start or end.
     pub stage: Stage,
-    /// `partition`, `crash`, `pause`, ….
+    /// `partition`, `kill`, `pause`, ….
     pub kind: SmolStr,
     /// A description, such as "partition: n1 | n2 n3".
     pub what: String,
@@ -244,7 +170,7 @@ pub struct FaultEvent {
 pub fn takes_down(kind: &str) -> bool {
     matches!(
         kind,
-        "crash"
+        "kill"
             | "power-loss"
             | "shutdown"
             | "new-address"
@@ -266,7 +192,6 @@ pub fn kills(kind: &str) -> bool {
 
 /// Measurements that show whether a fault took effect or was healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(from = "stored::Evidence")]
 pub struct Evidence {
     /// The fault's ID.
     pub fault: u64,

@@ -1,7 +1,5 @@
 //! The details of a fault that checkers use. A fault's description repeats them for people.
 
-pub(super) mod released;
-
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -10,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::history::{Event, EventKind, Fact, Host, Stage, Value};
+use crate::migration;
 
 /// The details of one fault. A history stores them as facts near the fault's start.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -223,7 +222,7 @@ impl FaultDetails {
             _ => None,
         });
         let described = events.iter().filter_map(|event| match &event.kind {
-            EventKind::Fault(fault) if fault.stage == Stage::Start => released::fault_details(fault),
+            EventKind::Fault(fault) if fault.stage == Stage::Start => migration::history::fault_details(fault),
             _ => None,
         });
         Some(stored.collect::<Vec<_>>()).filter(|stored| !stored.is_empty()).unwrap_or_else(|| described.collect())
@@ -241,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn facts_and_released_descriptions_give_the_same_details() {
+    fn facts_and_old_descriptions_give_the_same_details() {
         let exit = |ending: Ending, error: Option<&str>| {
             FaultDetails::of_exit(7, NodeExit::new(ending, error.map(Into::into)))
         };

@@ -8,6 +8,7 @@ use std::io::{self, BufRead, Write};
 use thiserror::Error;
 
 use crate::history::{Event, EventKind, Header};
+use crate::migration::history::Upgrader;
 
 /// The maximum line length in bytes.
 pub const MAX_LINE: usize = 16 << 20;
@@ -54,7 +55,7 @@ pub fn write(event: &Event, to: &mut Vec<u8>) -> io::Result<()> {
     to.write_all(b"\n")
 }
 
-/// Parses one line as an event.
+/// Parses one line of the current format as an event.
 pub fn event(line: &[u8]) -> serde_json::Result<Event> {
     match std::str::from_utf8(line) {
         // Validating UTF-8 once spares the parser from validating each string.
@@ -71,6 +72,8 @@ pub fn read(mut from: impl BufRead) -> Result<StoredHistory, ReadError> {
 fn read_lines(from: &mut dyn BufRead) -> Result<StoredHistory, ReadError> {
     let mut events = Vec::new();
     let truncated = for_each_line(from, |number, line| parse_line(number, line).map(|event| events.extend(event)))?;
+    let mut upgrader = Upgrader::default();
+    events.iter_mut().for_each(|event| upgrader.upgrade(event));
     Ok(StoredHistory { events, truncated })
 }
 

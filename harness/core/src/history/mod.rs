@@ -12,7 +12,6 @@ mod event;
 #[doc(hidden)]
 pub mod exits;
 pub mod fault_details;
-pub mod fault_names;
 mod format;
 mod imported;
 pub mod jsonl;

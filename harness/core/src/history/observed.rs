@@ -2,7 +2,6 @@
 
 use smol_str::SmolStr;
 
-pub use crate::history::fault_details::released::exit_status;
 use crate::history::{Fact, Host, Value};
 
 /// The name of the [`Sample`](crate::history::Sample) that is recorded whenever a poll finds a node's role unchanged. Its

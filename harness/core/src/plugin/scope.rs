@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::history::{Op, OpRef};
+use crate::history::OpRef;
 
 /// The keys that a workload uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,12 +40,8 @@ impl WorkloadScope {
     }
 
     /// Whether the workload may have generated `op`.
-    pub fn contains(&self, op: &Op) -> bool {
-        self.contains_ref(op.into())
-    }
-
-    #[doc(hidden)]
-    pub fn contains_ref(&self, op: OpRef<'_>) -> bool {
+    pub fn contains<'o>(&self, op: impl Into<OpRef<'o>>) -> bool {
+        let op = op.into();
         self.invokes(op.name())
             && match &self.keys {
                 KeySpace::Unkeyed => op.key.is_none(),
@@ -67,13 +63,9 @@ impl WorkloadScope {
 
     /// The workload by whose rules a client executes `op`. Probes and manual operations follow the register workload,
     /// or else the first one. `None` only if there are no scopes.
-    pub fn find<'a>(scopes: &'a [WorkloadScope], op: &Op) -> Option<&'a WorkloadScope> {
-        Self::find_ref(scopes, op.into())
-    }
-
-    #[doc(hidden)]
-    pub fn find_ref<'a>(scopes: &'a [WorkloadScope], op: OpRef<'_>) -> Option<&'a WorkloadScope> {
+    pub fn find<'a, 'o>(scopes: &'a [WorkloadScope], op: impl Into<OpRef<'o>>) -> Option<&'a WorkloadScope> {
+        let op = op.into();
         let register = || scopes.iter().find(|scope| scope.workload == "register");
-        scopes.iter().find(|scope| scope.contains_ref(op)).or_else(register).or(scopes.first())
+        scopes.iter().find(|scope| scope.contains(op)).or_else(register).or(scopes.first())
     }
 }

@@ -141,7 +141,7 @@ pub trait Deployment: Send + Sync + fmt::Debug {
     }
 
     /// Short descriptions of the unplanned events on the hosts so far.
-    fn mishaps(&self) -> Vec<String> {
+    fn incidents(&self) -> Vec<String> {
         Vec::new()
     }
 

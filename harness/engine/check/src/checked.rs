@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use duress_checker_api::{AnomalyRecord, Budget, Examination, Report, Results};
+use duress_checker_api::{AnomalyRecord, Budget, Report, Results};
 use duress_core::history::packed::CompactHistory;
 use duress_core::history::{Format, Imported};
 
@@ -42,12 +42,11 @@ pub struct CheckedHistory {
 impl CheckedHistory {
     pub(crate) fn new(
         read: ReadHistory<Option<Arc<CompactHistory>>>,
-        checked: Vec<(Examination, ModelCheck)>,
+        checked: Vec<(Report, ModelCheck)>,
         budget: Budget,
     ) -> Self {
-        let anomalies = checked.iter().flat_map(|(examination, _)| examination.anomalies()).cloned().collect();
-        let (reports, models): (Vec<Report>, _) =
-            checked.into_iter().map(|(one, model)| (one.into_report(), model)).unzip();
+        let anomalies = checked.iter().flat_map(|(report, _)| &report.anomalies).cloned().collect();
+        let (reports, models): (Vec<Report>, _) = checked.into_iter().unzip();
         let (mut cited, mut cited_indices) =
             (Imported { format: Format::Edn, ..history_of(Vec::new()) }, BTreeMap::new());
         if let Some(history) = read.history.as_ref().filter(|history| history.is_packed()) {

@@ -1,19 +1,16 @@
 //! Combines the reports of several inferred models into one.
 
 use duress_catalog::models;
-use duress_checker_api::{Class, Examination, Verdict};
+use duress_checker_api::{Class, Report, Verdict};
 use duress_detect::ModelInference;
 
 use crate::ModelCheck;
 
 /// Returns the verdict that all models agree on, or an unknown report that lists their verdicts.
-pub(crate) fn combine(
-    guess: &ModelInference,
-    mut reports: Vec<(Examination, ModelCheck)>,
-) -> (Examination, ModelCheck) {
+pub(crate) fn combine(guess: &ModelInference, mut reports: Vec<(Report, ModelCheck)>) -> (Report, ModelCheck) {
     let inconclusive = |reason: &str| {
         let model_check = ModelCheck { model: "none".into(), guess: Some(reason.into()), elapsed: Default::default() };
-        (Examination::unknown("history", Class::Inconclusive, format!("Nothing to check: {reason}.")), model_check)
+        (Report::unknown("history", Class::Inconclusive, format!("Nothing to check: {reason}.")), model_check)
     };
     if reports.is_empty() {
         return inconclusive(if guess.write_only {
@@ -23,7 +20,7 @@ pub(crate) fn combine(
         });
     }
     // Only the models that support the most operations fit the history.
-    let supported = |report: &Examination| report.supported_prefix().unwrap_or(usize::MAX);
+    let supported = |report: &Report| report.supported_operations.unwrap_or(usize::MAX);
     let most = reports.iter().map(|(report, _)| supported(report)).max();
     reports.retain(|(report, _)| Some(supported(report)) == most);
     let verdicts = || reports.iter().map(|(report, _)| report.verdict);
@@ -45,7 +42,7 @@ pub(crate) fn combine(
         descriptions.join(", "),
         choices.join(" or ")
     );
-    let mut report = Examination::unknown("history", Class::Inconclusive, summary);
+    let mut report = Report::unknown("history", Class::Inconclusive, summary);
     for (one, _) in &reports {
         let description = models::named(&one.checker).map_or("", |model| model.about());
         report.explanation.push(format!("{} ({description}) reports {}: {}", one.checker, one.verdict, one.summary));

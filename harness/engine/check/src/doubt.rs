@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Class, Examination, Run, RunView, Verdict};
+use duress_checker_api::{Class, Report, Run, RunView, Verdict};
 use duress_core::history::NilRead;
 use duress_core::history::packed::CompactHistory;
 use duress_formats::{Doubt, OtherReading, other_readings};
@@ -15,7 +15,7 @@ use duress_formats::{Doubt, OtherReading, other_readings};
 use crate::timer::Timer;
 use crate::{Error, Input, ModelCheck, ReadHistory, ReadOptions};
 
-type Checked = Vec<(Examination, ModelCheck)>;
+type Checked = Vec<(Report, ModelCheck)>;
 
 /// The same options, for a caller of [`withhold_doubted`].
 pub(crate) fn reporting(reading: &ReadOptions) -> ReadOptions {
@@ -48,7 +48,7 @@ pub(crate) fn withhold_doubted<'d>(
                 let summary = format!("The verdict may depend on a column: {}.", doubt.message);
                 let without = format!("Without it, {} reports {}: {}", report.checker, report.verdict, report.summary);
                 *report =
-                    Examination::unknown(&report.checker, Class::Inconclusive, summary).with_explanation(vec![without]);
+                    Report::unknown(&report.checker, Class::Inconclusive, summary).with_explanation(vec![without]);
                 first = first.or(Some(doubt));
             }
         }
@@ -66,7 +66,7 @@ pub(crate) fn withhold_discarded(
     timer: Timer,
     check: &dyn Fn(&Arc<CompactHistory>) -> Result<Checked, Error>,
 ) -> Result<(), Error> {
-    let is_valid = |report: &Examination| report.verdict == Verdict::Valid;
+    let is_valid = |report: &Report| report.verdict == Verdict::Valid;
     let has_discarded = || match RunView::imported(history) {
         Some(run) => Reads::of(&run).discarded > 0,
         None => Reads::of(&(&Run::imported(history.expanded())).into()).discarded > 0,
@@ -90,7 +90,7 @@ pub(crate) fn withhold_discarded(
                            so, and --nil-read unknown if such a read has no result.";
             let with_unset =
                 other.map(|other| format!("With --nil-read unset, it is {}: {}", other.verdict, other.summary));
-            *report = Examination::unknown(&report.checker, Class::Inconclusive, summary)
+            *report = Report::unknown(&report.checker, Class::Inconclusive, summary)
                 .with_explanation(Vec::from_iter(with_unset));
         }
     }
@@ -107,7 +107,7 @@ pub(crate) fn withhold_violations(
     timer: Timer,
     check: &dyn Fn(&Arc<CompactHistory>) -> Result<Checked, Error>,
 ) -> Result<(), Error> {
-    let is_invalid = |(report, _): &&(Examination, ModelCheck)| report.verdict == Verdict::Invalid;
+    let is_invalid = |(report, _): &&(Report, ModelCheck)| report.verdict == Verdict::Invalid;
     if !checked.iter().any(|one| is_invalid(&one)) || matches!(again, Some(Input::History(_))) {
         return Ok(());
     }
@@ -139,9 +139,9 @@ pub(crate) fn withhold_violations(
 }
 
 /// The unknown report that replaces a violation which `alternative` may remove.
-fn withheld(violation: &Examination, alternative: &OtherReading) -> Examination {
+fn withheld(violation: &Report, alternative: &OtherReading) -> Report {
     let OtherReading { assumption, accept, reject, .. } = alternative;
     let summary = format!("The verdict depends on whether {assumption}. Pass {accept} if so, and otherwise {reject}.");
     let explanation = vec![format!("With {reject}, {} reports invalid: {}", violation.checker, violation.summary)];
-    Examination::unknown(&violation.checker, Class::Inconclusive, summary).with_explanation(explanation)
+    Report::unknown(&violation.checker, Class::Inconclusive, summary).with_explanation(explanation)
 }

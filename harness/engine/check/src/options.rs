@@ -79,7 +79,7 @@ impl Options {
 
     /// Refuses the options that none of a stored run's own checkers would obey.
     pub fn require_obeyed_by(&self, checkers: &[&dyn Checker]) -> Result<(), Error> {
-        if self.initial.as_ref().is_some_and(|initial| !checkers.iter().any(|checker| checker.heeds(initial))) {
+        if self.initial.as_ref().is_some_and(|initial| !checkers.iter().any(|checker| checker.supports(initial))) {
             return Err(applicable::refusal("--initial", "models that can start from that state", checkers));
         }
         applicable::require_obeyed(checkers, &self.settings(Budget::default()))

@@ -15,7 +15,7 @@ const RECENT_CALL_NS: u64 = 20_000_000;
 /// The kinds of faults that the harness records and does not inject.
 const UNSCHEDULED: [&str; 3] = ["exit", "halt", "fence"];
 /// The kinds of faults whose names say that they kill, unlike `failover` or `new-address`.
-const OBVIOUS_KILLS: [&str; 6] = ["kill", "crash", "crash-loop", "power-loss", "shutdown", "recreate"];
+const OBVIOUS_KILLS: [&str; 5] = ["kill", "crash-loop", "power-loss", "shutdown", "recreate"];
 /// The errors of a disk, unlike those that programs expect, such as `ENOENT`.
 const DISK_ERRORS: [&str; 4] = ["EIO", "ENOSPC", "EROFS", "EDQUOT"];
 

@@ -119,7 +119,7 @@ fn an_id_in_a_failure_is_followed_through_the_messages() {
 fn an_invariant_shows_its_line_among_many_of_the_same_shape() {
     let events = (1..900).map(|at| log(at, "n1", &format!("the commit index is {at}"))).collect();
     let explanation = vec!["n1 at 0.5s (incarnation 1, log): the commit index is 500".into()];
-    let lines = lines(&Report { explanation, ..Report::invalid("invariant", "violated") }, events);
+    let lines = lines(&Report::invalid("invariant", "violated").with_explanation(explanation), events);
     assert!(lines.contains(&"0.5000s n1 | the commit index is 500".into()), "{lines:#?}");
 }
 
@@ -141,7 +141,8 @@ fn a_value_is_followed_through_its_own_request_and_its_own_log_line() {
             log(925, "n1", "stored 16"),
             message_on(919, server, own, "200"),
         ];
-        let report = Report { core: vec![0, 1], ..Report::invalid("set", "lost") };
+        let mut report = Report::invalid("set", "lost");
+        report.core = vec![0, 1];
         lines_of(&[HISTORY, operations].concat(), &report, events).split_off(1)
     };
     assert_eq!(

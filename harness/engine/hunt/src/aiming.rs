@@ -250,7 +250,7 @@ fn initializes_once(scenario: &Scenario) -> bool {
 /// The services of a project that wait for others. They run its migrations, which any deployment can interrupt. The others
 /// are mostly databases, whose entrypoints create their data only once. Servers that the plan spares are left out.
 pub(crate) fn interruptible(scenario: &Scenario, plan: &Plan) -> Vec<Host> {
-    if !scenario.workload.runs_project_tests() || !plan.kinds.contains(&Kind::Crash) {
+    if !scenario.workload.runs_project_tests() || !plan.kinds.contains(&Kind::Kill) {
         return Vec::new();
     }
     let mut all = Vec::new();
@@ -267,5 +267,5 @@ pub(crate) fn interruptible(scenario: &Scenario, plan: &Plan) -> Vec<Host> {
 /// Whether a plan has kills that may hit a node.
 pub(crate) fn may_kill(plan: &Plan, node: &Host) -> bool {
     let spares = |victims: &Selector| matches!(victims, Selector::Names(names) if !names.contains(node));
-    plan.kinds.contains(&Kind::Crash) && !plan.crash.iter().all(spares)
+    plan.kinds.contains(&Kind::Kill) && !plan.kill.iter().all(spares)
 }

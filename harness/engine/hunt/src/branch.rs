@@ -135,7 +135,7 @@ impl Past {
             None => time,
         };
         match self.starts.iter().find(|(number, at)| *number == timed.number && *at <= moment) {
-            Some((_, start)) => Some(TimedFault { lasts: shift(timed.lasts, since(*start), 0), ..timed.clone() }),
+            Some((_, start)) => Some(TimedFault { duration: shift(timed.duration, since(*start), 0), ..timed.clone() }),
             None if factor(1) < 1.0 => None,
             None if timed.when.is_some() => Some(timed.clone()),
             None => Some(TimedFault { at: shift(timed.at, since(self.main_began), 2), ..timed.clone() }),

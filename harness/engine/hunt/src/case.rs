@@ -50,7 +50,7 @@ impl Case {
     /// The unmodified scenario, with the default network, disks and clocks.
     pub fn from_scenario(scenario: &Scenario) -> Case {
         let seed = Seed(scenario.seed.unwrap_or_default());
-        let defaults = SimPlan::new(1, 1, scenario.time, seed);
+        let defaults = SimPlan::new(1, 1, scenario.duration, seed);
         let schedule = scenario.schedule(seed);
         Case {
             schedule: schedule.faults().to_vec(),
@@ -82,7 +82,7 @@ impl Case {
     /// The simulator's plan. `call_timeout` is the client's timeout for one operation, including retries.
     pub fn plan(&self, call_timeout: Duration) -> SimPlan {
         let scenario = &self.scenario;
-        let longest_fault = self.schedule.iter().map(|timed| timed.lasts).max().unwrap_or_default();
+        let longest_fault = self.schedule.iter().map(|timed| timed.duration).max().unwrap_or_default();
         SimPlan {
             config: RunConfig {
                 scenario: scenario.name.as_str().into(),
@@ -91,7 +91,7 @@ impl Case {
                 serving_nodes: scenario.target.facts().serving_nodes().into(),
                 clients: scenario.client_names(),
                 concurrency: scenario.slots(),
-                time: scenario.time,
+                time: scenario.duration,
                 min_time: self.last_fault_start(),
                 schedule: self.schedule.clone(),
                 has_rollout: scenario.target.administration().has_previous_release,
@@ -140,7 +140,7 @@ impl Case {
             return Duration::ZERO;
         }
         let starts = self.schedule.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at);
-        starts.filter(|at| *at < self.scenario.time).max().unwrap_or_default()
+        starts.filter(|at| *at < self.scenario.duration).max().unwrap_or_default()
     }
 
     /// The scenario as a repro file stores it. The faults are stored separately, as the schedule.
@@ -154,20 +154,20 @@ impl Case {
 fn synchronized(clocks: Clocks, scenario: &Scenario) -> Clocks {
     /// The default clocks stay within the bundled service's default tolerance for this long.
     const MAX_DRIFT_TIME: Duration = Duration::from_secs(70);
-    if scenario.time <= MAX_DRIFT_TIME || tolerated_offset(&scenario.target).is_none() {
+    if scenario.duration <= MAX_DRIFT_TIME || tolerated_offset(&scenario.target).is_none() {
         return clocks;
     }
-    let drift_ppm = f64::from(clocks.drift_ppm) * MAX_DRIFT_TIME.div_duration_f64(scenario.time);
+    let drift_ppm = f64::from(clocks.drift_ppm) * MAX_DRIFT_TIME.div_duration_f64(scenario.duration);
     Clocks { drift_ppm: drift_ppm as u32, ..clocks }
 }
 
 /// A new duration for a fault, of at least 1 ms. A fault without a duration keeps none, because a duration would make a
 /// permanent removal temporary.
-pub(crate) fn new_duration(timed: &TimedFault, lasts: Duration) -> Duration {
-    if timed.lasts.is_zero() && timed.fault.kind().is_admin() {
+pub(crate) fn new_duration(timed: &TimedFault, duration: Duration) -> Duration {
+    if timed.duration.is_zero() && timed.fault.kind().is_admin() {
         Duration::ZERO
     } else {
-        lasts.max(Duration::from_millis(1))
+        duration.max(Duration::from_millis(1))
     }
 }
 

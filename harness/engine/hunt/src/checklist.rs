@@ -22,7 +22,7 @@ use crate::recipe::root::MIN_TIME;
 
 /// The kinds whose damage only shows when the second one follows on the same node.
 const PAIRS: [(Kind, Kind); 3] =
-    [(Kind::SyncFails, Kind::PowerLoss), (Kind::SyncLies, Kind::PowerLoss), (Kind::FullDisk, Kind::Crash)];
+    [(Kind::SyncFails, Kind::PowerLoss), (Kind::SyncLies, Kind::PowerLoss), (Kind::FullDisk, Kind::Kill)];
 /// The timeout that is assumed for the user's own tests, whose clients are unknown.
 const TIMEOUT_OF_TESTS: Duration = Duration::from_secs(5);
 /// A fault outlasts the clients' timeout by this factor, so that it also meets their next attempt.
@@ -138,9 +138,9 @@ impl Checklist {
     }
 
     fn in_turn(&self, faults: &[Fault], first_number: u64, start: Duration) -> Vec<TimedFault> {
-        let lasts = whole_millis(self.hold / faults.len() as u32);
+        let duration = whole_millis(self.hold / faults.len() as u32);
         let timed = |(fault, index): (&Fault, u32)| {
-            TimedFault::fitted(first_number + u64::from(index), start + lasts * index, lasts, fault.clone())
+            TimedFault::fitted(first_number + u64::from(index), start + duration * index, duration, fault.clone())
         };
         faults.iter().zip(0..).map(timed).collect()
     }
@@ -168,7 +168,7 @@ fn experiments(scenario: &Scenario, plan: &Plan, is_simulated: bool) -> Vec<Expe
         all.extend(on_each_victim(*kind, plan, &victims));
     }
     // Kills find the most, and a run ends at its first finding.
-    let is_kill = |experiment: &Experiment| experiment.name.fault == Kind::Crash.standard_name();
+    let is_kill = |experiment: &Experiment| experiment.name.fault == Kind::Kill.name();
     all.sort_by_key(|experiment| (experiment.name.victim != victims::ALL_NODES, !is_kill(experiment)));
     if is_simulated {
         all.splice(..0, aimed_kills::experiments(scenario, plan));
@@ -195,7 +195,7 @@ fn experiments(scenario: &Scenario, plan: &Plan, is_simulated: bool) -> Vec<Expe
 fn on_each_victim(kind: Kind, plan: &Plan, victims: &Victims<'_>) -> Vec<Experiment> {
     let effects = plan.effects(kind);
     let experiment = |victim: SmolStr, fault: Option<Fault>| {
-        let name = ExperimentName { fault: kind.standard_name().into(), victim };
+        let name = ExperimentName { fault: kind.name().into(), victim };
         Some(Experiment { name, steps: Steps::InTurn(vec![fault?]) })
     };
     match kind.on() {
@@ -214,7 +214,7 @@ fn pair(kinds: [Kind; 2], plan: &Plan, victims: &Victims<'_>) -> Option<Experime
     let is_one_node = |selector: &Selector| matches!(selector, Selector::Names(names) if names.len() == 1);
     let selector = first.into_iter().find(|selector| is_one_node(selector) && second.contains(selector))?;
     let faults = kinds.iter().map(|kind| on_hosts(selector.clone(), plan.effects(*kind).first()?));
-    let fault = format!("{:#} before {:#}", kinds[0], kinds[1]).into();
+    let fault = format!("{} before {}", kinds[0], kinds[1]).into();
     let name = ExperimentName { fault, victim: victims.name(&selector) };
     Some(Experiment { name, steps: Steps::InTurn(faults.collect::<Option<_>>()?) })
 }

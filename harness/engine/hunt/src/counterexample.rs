@@ -319,7 +319,7 @@ impl Renderer {
             return self.push(at, describe_fault(fault, false));
         };
         let until = match fault.kind.as_str() {
-            "crash" | "power-loss" => format!("; restarted at {at}."),
+            "kill" | "power-loss" => format!("; restarted at {at}."),
             _ => format!(", until {at}."),
         };
         point.text = point.text.trim_end_matches('.').to_owned() + &until;

@@ -64,7 +64,7 @@ fn possible(scenario: &Scenario, extras: &[Kind]) -> Vec<Situation> {
         }
     }
     let power = extras.contains(&Kind::PowerLoss);
-    if kinds.contains(&Kind::Crash) || power {
+    if kinds.contains(&Kind::Kill) || power {
         let mut found = vec!["with nothing unsynced", "with all unsynced records kept"];
         if power {
             found.extend(["with unsynced records lost", "with a torn last record"]);
@@ -96,6 +96,6 @@ mod tests {
         assert_eq!(counts.get(&torn), Some(&0));
         let snapshot = Situation { event: "snapshot", role: "follower", context: "at rest" };
         assert_eq!(counts.get(&snapshot), Some(&0));
-        assert!(counts.keys().all(|situation| situation.event != "crash"));
+        assert!(counts.keys().all(|situation| situation.event != "kill"));
     }
 }

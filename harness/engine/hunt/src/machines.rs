@@ -73,12 +73,13 @@ impl Machines {
     pub fn capabilities(&self) -> Capabilities {
         let (scenario, workload) = (&self.scenario, &self.scenario.workload);
         let unlimited = if workload.has_own_pace() { 0.0 } else { UNLIMITED_RATE * f64::from(workload.concurrency()) };
-        let operations = workload.rate().map_or(unlimited, |rate| rate.min(unlimited)) * scenario.time.as_secs_f64();
+        let operations =
+            workload.rate().map_or(unlimited, |rate| rate.min(unlimited)) * scenario.duration.as_secs_f64();
         let operations = workload.ops().map_or(operations, |limit| operations.min(limit as f64));
         let variation = Variation {
             description: "vary the faults, the network and the options, are mostly shorter and lighter, and do not \
                           check steps or limits",
-            cost: (scenario.time.as_secs_f64() / VARIED_SECONDS).max(operations / VARIED_OPERATIONS).max(1.0),
+            cost: (scenario.duration.as_secs_f64() / VARIED_SECONDS).max(operations / VARIED_OPERATIONS).max(1.0),
             head_start: HEAD_START,
             varied_parts: VARIED_PARTS,
             can_omit_faults: false,

@@ -97,8 +97,7 @@ struct ChanceRow {
 pub(crate) struct TimedRow {
     number: u64,
     at: Span,
-    #[serde(alias = "duration")]
-    lasts: Span,
+    duration: Span,
     /// As in a scenario.
     fault: serde_yaml::Value,
     /// The trigger.
@@ -485,7 +484,7 @@ pub(crate) fn write_timed(timed: &TimedFault) -> TimedRow {
     TimedRow {
         number: timed.number,
         at: Span(timed.at),
-        lasts: Span(timed.lasts),
+        duration: Span(timed.duration),
         fault,
         when,
         leeway: match timed.leeway {
@@ -536,7 +535,7 @@ fn read_timed(
     let timed = TimedFault {
         number: row.number,
         at: row.at.0,
-        lasts: row.lasts.0,
+        duration: row.duration.0,
         fault,
         when: row.when.as_ref().map(trigger).transpose()?,
         leeway: match row.leeway {

@@ -71,7 +71,7 @@ fn implied_by_faults(faults: &Faults) -> Vec<Kind> {
     match faults {
         // Extra faults may overlap planned ones, so they must not take a node down.
         Faults::Planned(plan) if plan.keep_majority => vec![Kind::Slow],
-        Faults::Planned(plan) if plan.kinds.contains(&Kind::Crash) => vec![Kind::PowerLoss, Kind::SlowDisk, Kind::Slow],
+        Faults::Planned(plan) if plan.kinds.contains(&Kind::Kill) => vec![Kind::PowerLoss, Kind::SlowDisk, Kind::Slow],
         Faults::Planned(plan) if !plan.kinds.is_empty() => vec![Kind::Slow],
         _ => Vec::new(),
     }
@@ -190,7 +190,7 @@ fn max_latency(target: &Target) -> Duration {
 pub(crate) fn min_time(scenario: &Scenario) -> Duration {
     const MIN_OPERATIONS: f64 = 10.0;
     let seconds = scenario.workload.rate().map_or(0.0, |rate| MIN_OPERATIONS / rate);
-    round(Duration::from_secs_f64(seconds.min(scenario.time.as_secs_f64())))
+    round(Duration::from_secs_f64(seconds.min(scenario.duration.as_secs_f64())))
 }
 
 /// Derives the case for `seed`.
@@ -207,29 +207,29 @@ pub fn draw(scenario: &Scenario, extras: &ExtraFaults, seed: Seed) -> Case {
         matches!(&scenario.faults, Faults::Scripted(faults) if !faults.is_empty()) && scenario.has_default_faults();
     let spaced = is_spaced.then(|| tolerated::spaced(&case.scenario, &draw));
     let pace = match (&scenario.faults, &spaced) {
-        (_, Some((_, time))) => time.div_duration_f64(scenario.time),
+        (_, Some((_, time))) => time.div_duration_f64(scenario.duration),
         (Faults::Scripted(faults), _) if !faults.is_empty() => {
             // Self-paced workloads wait for fixed periods such as leases, so their scripts are not compressed. Neither
             // are those of synchronous protocols, whose faults must not overlap, or those that leave time for repairs.
-            let kept = scenario.time <= SHORT_SCRIPT && draw.decide(topic::PACE, 1).chance(0.5)
+            let kept = scenario.duration <= SHORT_SCRIPT && draw.decide(topic::PACE, 1).chance(0.5)
                 || tolerated::relies_on_spacing(&scenario.target, faults);
             let pace = if self_paced || scenario.target.facts().synchronous || kept {
                 1.0
             } else {
                 1.0 / (2.0 + 6.0 * draw.decide(topic::PACE, 0).unit())
             };
-            pace.max(1.0 / scenario.time.as_secs_f64()).min(1.0)
+            pace.max(1.0 / scenario.duration.as_secs_f64()).min(1.0)
         }
         // One to four seconds, within the scenario's duration.
         _ => {
             let seconds = (1.0 + 3.0 * draw.decide(topic::PACE, 0).unit()).max(min_time(scenario).as_secs_f64());
-            seconds.min(scenario.time.as_secs_f64()) / scenario.time.as_secs_f64()
+            seconds.min(scenario.duration.as_secs_f64()) / scenario.duration.as_secs_f64()
         }
     };
     let pace = if self_paced && !is_spaced && pace < 1.0 { (4.0 * pace).min(1.0) } else { pace };
-    case.scenario.time = round(scenario.time.mul_f64(pace)).max(Duration::from_secs(1)).min(scenario.time);
+    case.scenario.duration = round(scenario.duration.mul_f64(pace)).max(Duration::from_secs(1)).min(scenario.duration);
     for step in &mut case.scenario.steps {
-        step.at = Duration::from_millis(step.at.mul_f64(pace).as_millis() as u64).min(case.scenario.time - ms(1));
+        step.at = Duration::from_millis(step.at.mul_f64(pace).as_millis() as u64).min(case.scenario.duration - ms(1));
         // The case draws its own rate.
         if let StepAction::Load(load @ Load::Rate(_)) = &mut step.action {
             *load = Load::Start;
@@ -311,7 +311,7 @@ pub(crate) fn skew_wall_clocks(case: &mut Case, scenario: &Scenario, extras: &Ex
     }
     let draw = Draw { seed: case.seed().derive("swarm") };
     // A guided search may extend the case up to the scenario's duration, and operations complete after that.
-    let drift = (scenario.time + Duration::from_secs(5)) * case.clocks.drift_ppm / 1_000_000;
+    let drift = (scenario.duration + Duration::from_secs(5)) * case.clocks.drift_ppm / 1_000_000;
     let offset = round((tolerated / 2).saturating_sub(drift));
     // A bound that was drawn for this case serves no other purpose.
     let is_wanted =
@@ -348,7 +348,7 @@ fn scripted_clients(faults: &Faults) -> u16 {
 }
 
 fn size_workload(scenario: &mut Scenario, draw: &Draw, operations: u64) {
-    let time = scenario.time.as_secs_f64();
+    let time = scenario.duration.as_secs_f64();
     let clients = u64::from(scenario.clients);
     let some = |key, max: u64| draw.biased_to_max(topic::SIZE, key, 2.min(max), max);
     // Fewer processes than client hosts would leave hosts without any.
@@ -385,7 +385,7 @@ fn script(faults: &[TimedFault], (pace, operations): (f64, u64), scenario: &Scen
         if let Fault::Admin { effect: AdminFault::Data(DataFault::Restore { age }), .. } = &mut timed.fault {
             *age = round(age.mul_f64(pace)).max(ms(1));
         }
-        timed.lasts = round(fault.lasts.mul_f64(pace).max(noticed.min(fault.lasts)));
+        timed.duration = round(fault.duration.mul_f64(pace).max(noticed.min(fault.duration)));
         timed
     });
     timed.collect()
@@ -404,7 +404,7 @@ pub fn subset(plan: &Plan, seed: Seed) -> Plan {
     let effects = effects.map(|(kind, all)| (*kind, Draw { seed: seed.derive(kind.name()) }.subset(topic::KINDS, all)));
     Plan {
         grudges: draw.subset(topic::GRUDGES, &plan.grudges),
-        crash: draw.subset(topic::CRASHES, &plan.crash),
+        kill: draw.subset(topic::CRASHES, &plan.kill),
         pause: draw.subset(topic::PAUSES, &plan.pause),
         selectors: draw.subset(topic::SELECTORS, &plan.selectors),
         admin_selectors: draw.subset(topic::ADMIN_SELECTORS, &plan.admin_selectors),
@@ -416,14 +416,14 @@ pub fn subset(plan: &Plan, seed: Seed) -> Plan {
 
 fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<TimedFault> {
     let detection_time = detection_time(&scenario.target);
-    let interval = draw.log_uniform(topic::FAULTS, 0, ms(150), (scenario.time / 2).max(ms(200)));
+    let interval = draw.log_uniform(topic::FAULTS, 0, ms(150), (scenario.duration / 2).max(ms(200)));
     // From too short to be noticed to long enough for a change of leaders and more.
     let duration =
         draw.log_uniform(topic::FAULTS, 1, ms(20), detection_time * 4).min(interval.mul_f64(0.8) * plan.overlap.max(1));
     let split = plan.clients == Sides::Split || draw.decide(topic::FAULTS, 2).chance(0.25);
     let clients = if split { Sides::Split } else { Sides::Stay };
     let drawn = Plan { interval, duration, clients, effects: parameters(plan, draw), ..subset(plan, draw.seed) };
-    let schedule = drawn.schedule(draw.seed.derive("schedule"), scenario.time);
+    let schedule = drawn.schedule(draw.seed.derive("schedule"), scenario.duration);
     schedule
         .faults()
         .iter()
@@ -431,7 +431,7 @@ fn planned(plan: &Plan, scenario: &Scenario, draw: &Draw) -> Vec<TimedFault> {
         // keep their leeway, with which they wait for each other.
         .map(|timed| TimedFault {
             at: round(timed.at),
-            lasts: new_duration(timed, round(timed.lasts)),
+            duration: new_duration(timed, round(timed.duration)),
             leeway: if timed.fault.kind().is_admin() { timed.leeway } else { Leeway::None },
             ..timed.clone()
         })
@@ -499,14 +499,14 @@ fn extra(extras: &ExtraFaults, scenario: &Scenario, draw: &Draw) -> Vec<TimedFau
                 Fault::links(decide(7).pick(&fit.grudges)?.clone(), action)
             }
         };
-        let lasts =
+        let duration =
             draw.log_uniform(topic::EXTRAS, 3_000 + number * 10 + 5, ms(10), detection_time(&scenario.target) * 3);
         // A rate error lasts for the whole run.
-        let lasts = if kind == Kind::ClockRate { scenario.time } else { lasts };
-        let lasts = if kind.is_permanent() { Duration::ZERO } else { lasts };
-        let latest = scenario.time.saturating_sub(lasts);
+        let duration = if kind == Kind::ClockRate { scenario.duration } else { duration };
+        let duration = if kind.is_permanent() { Duration::ZERO } else { duration };
+        let latest = scenario.duration.saturating_sub(duration);
         let at = round(decide(6).between(Duration::ZERO, latest));
-        Some(TimedFault::new(EXTRA_NUMBERS + number, at, lasts, fault))
+        Some(TimedFault::new(EXTRA_NUMBERS + number, at, duration, fault))
     });
     let mut faults: Vec<TimedFault> = faults.collect();
     // Keep one rate fault, because two could add up to more than the permitted drift.
@@ -531,20 +531,20 @@ fn lease_attack(extras: &ExtraFaults, case: &Case, draw: &Draw) -> Option<TimedF
     let (selector, action) = match decide(2).pick(&extras.excessive_clock_faults())? {
         Kind::ClockJump => {
             let by = draw.log_uniform(topic::LEASE_ATTACK, 1, detection_time(target), detection_time(target) * 8);
-            (Selector::Backups, clock(Clocks::Monotonic, ClockChange::Jump(Nanos::try_from(by.as_nanos()).ok()?)))
+            (Selector::Followers, clock(Clocks::Monotonic, ClockChange::Jump(Nanos::try_from(by.as_nanos()).ok()?)))
         }
         // At half speed, the lease would still expire before a new leader is elected.
-        Kind::ClockRate => (Selector::Primary, clock(Clocks::All, ClockChange::Rate(-900_000))),
-        Kind::ClockFreeze => (Selector::Primary, clock(Clocks::All, ClockChange::Freeze)),
-        Kind::Suspend => (Selector::Primary, HostFault::Suspend),
+        Kind::ClockRate => (Selector::Leader, clock(Clocks::All, ClockChange::Rate(-900_000))),
+        Kind::ClockFreeze => (Selector::Leader, clock(Clocks::All, ClockChange::Freeze)),
+        Kind::Suspend => (Selector::Leader, HostFault::Suspend),
         _ => return None,
     };
     let is_cut = |timed: &&TimedFault| timed.when.is_none() && timed.fault.kind() == Kind::Partition;
-    let cut = case.schedule.iter().filter(is_cut).max_by_key(|cut| cut.lasts)?;
-    let at = cut.at + round(decide(3).between(Duration::ZERO, cut.lasts.min(detection_time(target)) / 8));
+    let cut = case.schedule.iter().filter(is_cut).max_by_key(|cut| cut.duration)?;
+    let at = cut.at + round(decide(3).between(Duration::ZERO, cut.duration.min(detection_time(target)) / 8));
     // The suspended node must resume while it is still partitioned.
-    let lasts = if action == HostFault::Suspend { round(cut.lasts * 3 / 4) } else { cut.lasts };
-    Some(TimedFault::new(LEASE_ATTACK_NUMBER, at, lasts, Fault::Hosts { selector, effect: action }))
+    let duration = if action == HostFault::Suspend { round(cut.duration * 3 / 4) } else { cut.duration };
+    Some(TimedFault::new(LEASE_ATTACK_NUMBER, at, duration, Fault::Hosts { selector, effect: action }))
 }
 
 /// A rate error of up to `max` parts per million, at one of the extremes half of the time.

@@ -4,9 +4,8 @@ use std::fmt;
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{
-    AnomalyKind, Budget, Class, Decision, Examination, Examiner, Report, Run, Span, decide, recovery, text,
-};
+use duress_checker_api::{AnomalyKind, Budget, Class, Decision, Examiner, Report, Run, Span, decide, recovery, text};
+use duress_core::migration;
 use duress_machine_sim::{SimOutcome, SimRun};
 use duress_scenario::Scenario;
 use smol_str::SmolStr;
@@ -66,11 +65,12 @@ impl Property {
         }
     }
 
-    /// Like [`from_name`](Property::from_name), for a name that any version may have stored with `scenario`. The checker of the
-    /// set workload was first called `set`, which is now the name of a model.
+    /// Like [`from_name`](Property::from_name), for a name that any version may have stored with `scenario`.
     pub fn stored(name: &str, scenario: &Scenario) -> Property {
-        let is_renamed = name == "set" && scenario.workload.kind() == "set" && scenario.checkers.is_none();
-        Property::from_name(if is_renamed { "set-replicas" } else { name })
+        match scenario.checkers {
+            Some(_) => Property::from_name(name),
+            None => Property::from_name(migration::names::default_checker(name, scenario.workload.kind())),
+        }
     }
 }
 
@@ -150,7 +150,7 @@ pub fn check_run(run: &SimRun, examiner: &Examiner, budget: &Budget) -> RunCheck
     let (decision, spans) = match Run::new(&run.events, false) {
         Err(malformed) => {
             let reason = format!("malformed history: {malformed}");
-            (decide(&[], vec![Examination::unknown("history", Class::Inconclusive, reason)]), Vec::new())
+            (decide(&[], vec![Report::unknown("history", Class::Inconclusive, reason)]), Vec::new())
         }
         Ok(history) => {
             let decide = || examiner.decide(&history, &(*budget).into());
@@ -174,14 +174,14 @@ pub fn check_run(run: &SimRun, examiner: &Examiner, budget: &Budget) -> RunCheck
 }
 
 /// The failure of the target with which a simulation ended, if any.
-fn examine_ending(run: &SimRun) -> Option<Examination> {
+fn examine_ending(run: &SimRun) -> Option<Report> {
     let outage = |signature: &str, summary: String| {
-        Examination::silent(Property::Unavailable.name()).with(Evidence::simulated_outage(signature.into(), summary))
+        Report::silent(Property::Unavailable.name()).with(Evidence::simulated_outage(signature.into(), summary))
     };
     Some(match &run.ended {
         SimOutcome::Complete { converged: false, .. } => {
             let summary = "All faults were healed and every node responds, but the logs did not converge.";
-            Examination::invalid(Property::Convergence.name(), summary).with_kind(AnomalyKind::named("diverged_logs"))
+            Report::invalid(Property::Convergence.name(), summary).with_kind(AnomalyKind::named("diverged_logs"))
         }
         SimOutcome::NeverServed => {
             outage("never served", "No client received a response, although no fault had been injected.".into())
@@ -197,7 +197,7 @@ fn examine_ending(run: &SimRun) -> Option<Examination> {
                 .with_explanation(reasons.collect())
         }
         SimOutcome::Panicked { node: Some(node), message } => {
-            Examination::invalid(Property::Panic.name(), format!("{node} panicked: {message}"))
+            Report::invalid(Property::Panic.name(), format!("{node} panicked: {message}"))
                 .with_signature(text::without_numbers(message))
         }
         SimOutcome::Complete { .. } => {

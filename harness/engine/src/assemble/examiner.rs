@@ -122,7 +122,7 @@ fn updates(engine: &Engine, scenario: &Scenario) -> Vec<Updates> {
 /// Requires one of the updates among `ops` to succeed, if there are any.
 fn updates_among<'a>(scenario: &Scenario, ops: impl Iterator<Item = OpRef<'a>>) -> Updates {
     let mut updates: Vec<&'static str> = Vec::new();
-    for op in ops.filter(|op| !op.is_probe() && duress_checker_api::stored_keys::written_ref(*op).next().is_some()) {
+    for op in ops.filter(|op| !op.is_probe() && duress_checker_api::stored_keys::written(*op).next().is_some()) {
         if !updates.contains(&op.name()) {
             updates.push(intern(op.name()));
         }

@@ -5,12 +5,11 @@ use std::io::{self, Read, Write};
 use std::path::PathBuf;
 use std::process::ExitStatus;
 
-use duress_checker_api::{
-    Checker, Class, Deadline, Examination, Limit, Report, Run, Settings, Verdict, operation, text,
-};
+use duress_checker_api::AnomalyKind;
+use duress_checker_api::{Checker, Class, Deadline, Limit, Report, Run, Settings, Verdict, operation, text};
 use duress_core::history::reply_fields::ReplyFields;
 use duress_core::history::syntax::unescape_wide_integers;
-use duress_core::history::{Function, Host, Operation, Outcome, Phase, Process, Value, fault_names};
+use duress_core::history::{Function, Host, Operation, Outcome, Phase, Process, Value};
 use duress_scenario::CheckerConfig;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -90,7 +89,7 @@ impl ProgramChecker {
         ProgramChecker { name: config.name(), command, may_run: config.may_run }
     }
 
-    fn check(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn run_program(&self, run: &Run<'_>, settings: &Settings) -> Report {
         if !self.may_run {
             return self.failed("was not run, because a stored file names it; if you trust it, add --allow-programs");
         }
@@ -131,22 +130,22 @@ impl ProgramChecker {
         Ok(Execution { status, stdout: stdout.transpose()?.unwrap_or_default(), stderr, read_all_input })
     }
 
-    fn failed(&self, reason: &str) -> Examination {
-        let mut report = Examination::unknown(self.name, Class::Inconclusive, format!("The checker program {reason}."));
+    fn failed(&self, reason: &str) -> Report {
+        let mut report = Report::unknown(self.name, Class::Inconclusive, format!("The checker program {reason}."));
         report.explanation.push(format!("Command: {}", self.command));
         report
     }
 
-    fn report(&self, reply: ProgramVerdict, run: &Run<'_>) -> Examination {
+    fn report(&self, reply: ProgramVerdict, run: &Run<'_>) -> Report {
         let ProgramVerdict { verdict, summary, mut operations, explanation, metrics } = reply;
         let summary = printable(&summary.unwrap_or_else(|| format!("The checker program's verdict is {verdict}.")));
         let mut report = match verdict {
             Verdict::Valid if run.confirmed().next().is_none() => {
-                Examination::unknown(self.name, Class::Inconclusive, "Nothing to check: no operation succeeded.")
+                Report::unknown(self.name, Class::Inconclusive, "Nothing to check: no operation succeeded.")
             }
-            Verdict::Valid => Examination::valid(self.name, summary),
-            Verdict::Unknown => Examination::unknown(self.name, Class::Inconclusive, summary),
-            Verdict::Invalid => Examination::invalid(self.name, summary),
+            Verdict::Valid => Report::valid(self.name, summary),
+            Verdict::Unknown => Report::unknown(self.name, Class::Inconclusive, summary),
+            Verdict::Invalid => Report::invalid(self.name, summary),
         };
         operations.sort_unstable();
         operations.dedup();
@@ -154,9 +153,22 @@ impl ProgramChecker {
         report.explanation.extend(omitted(explanation.len(), MAX_EXPLANATION, "more line"));
         report.explanation.extend(describe(run, &operations));
         report.core = operations;
-        report.figures.extend(metrics.into_iter().map(|(name, value)| (printable(&name).into(), value)));
-        // A program counts its anomalies as metrics.
-        Examination::new(report.into_report())
+        for (name, value) in metrics {
+            let name = printable(&name);
+            match counted_kind(&name) {
+                Some(kind) => report.count(kind, value as usize),
+                None => report.set_metric(name, value),
+            }
+        }
+        report
+    }
+}
+
+/// The kind of anomaly that a metric of a program counts: `lost`, `stale`, `duplicated`, `unexpected` or `anomalies_KIND`.
+fn counted_kind(metric: &str) -> Option<AnomalyKind> {
+    match metric.strip_prefix("anomalies_") {
+        Some(name) => Some(AnomalyKind::Named(name.into())),
+        None => Some(AnomalyKind::from(metric.to_owned())).filter(|kind| !matches!(kind, AnomalyKind::Named(_))),
     }
 }
 
@@ -169,16 +181,12 @@ impl Checker for ProgramChecker {
         "a user's checker program"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
         let (own, indices) = run.filter(|operation| run.foreign || !operation.op.is_probe());
-        let mut report = self.check(&own, settings);
+        let mut report = self.run_program(&own, settings);
         report.cover_operations(indices.len());
         report.renumber(&indices);
-        report.with_input(self.name())
+        report
     }
 }
 
@@ -231,7 +239,7 @@ fn input(run: &Run<'_>) -> io::Result<Vec<u8>> {
             term: operation.term,
             fields: fields.of(operation).unwrap_or(&no_fields),
             is_final: run.phase_at(run.spans[index].invoked) == Phase::Final,
-            faults: faults.map(|fault| fault_names::standard(&fault.kind)).collect(),
+            faults: faults.map(|fault| fault.kind.as_str()).collect(),
         };
         lines.extend(unescape_wide_integers(serde_json::to_string(&line)?).bytes());
         lines.push(b'\n');

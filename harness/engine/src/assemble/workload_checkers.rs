@@ -1,8 +1,10 @@
 //! Pairs checkers with the operations of their workloads.
 
 use duress_catalog::CustomSplitBrain;
+use duress_checker_api::Reads;
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Checker, Class, Examination, Initial, Obligation, Report, Run, RunView, Settings};
+use duress_checker_api::run_checker;
+use duress_checker_api::{Checker, Class, Initial, Obligation, Report, Run, Settings};
 use duress_core::plugin::{Opt, WorkloadScope};
 use duress_scenario::Scenario;
 use duress_standard_workloads::custom;
@@ -40,8 +42,8 @@ impl Checker for ScopedChecker {
         self.checker.about()
     }
 
-    fn heeds(&self, initial: &Initial) -> bool {
-        self.checker.heeds(initial)
+    fn supports(&self, initial: &Initial) -> bool {
+        self.checker.supports(initial)
     }
 
     fn options(&self) -> &'static [Opt] {
@@ -52,26 +54,23 @@ impl Checker for ScopedChecker {
         self.checker.obligations()
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
+        let run = &run.view();
         let (own, indices) = run.filter(|operation| {
-            let scope = WorkloadScope::find_ref(&self.scopes, operation.op);
+            let scope = WorkloadScope::find(&self.scopes, operation.op);
             !operation.op.is_probe() && scope.is_some_and(|scope| scope.workload == self.workload)
         });
         // The run's minimum of successful operations may be met by the other workloads alone.
         if own.confirmed().next().is_none() {
             let summary = format!("Nothing to check: no operation of the {} workload succeeded.", self.workload);
             let evidence = self.obligations().into_iter().map(|owed| Evidence::new(owed, Some(summary.clone())));
-            return evidence.fold(Examination::silent(self.name()), Examination::with);
+            return evidence.fold(Report::silent(self.name()), Report::with);
         }
-        let mut examination = self.checker.examine_view(&own, settings);
+        let mut examination = run_checker(&*self.checker, &own, settings);
         examination.renumber(&indices);
         examination
     }
@@ -89,18 +88,15 @@ impl Checker for Unchecked {
         "reports that the custom workload has no checker"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
+    fn reads(&self) -> Reads {
+        Reads::Packed
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
-        self.examine_view(&run.into(), settings)
-    }
-
-    fn examine_view(&self, run: &RunView<'_>, _settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _settings: &Settings) -> Report {
+        let run = &run.view();
         let summary = "The custom workload has no checker; list a program or a model under `checkers`.";
-        let mut report = Examination::unknown(self.name(), Class::Inconclusive, summary);
+        let mut report = Report::unknown(self.name(), Class::Inconclusive, summary);
         report.cover_operations(run.operations().filter(|operation| !operation.op.is_probe()).count());
-        report.with_input(self.name())
+        report
     }
 }

@@ -1,6 +1,7 @@
 //! Keeps a run that has skipped rounds from being valid.
 
-use duress_checker_api::evidence::{Evidence, Examination};
+use duress_checker_api::Report;
+use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{Decision, Obligation, RunView};
 use duress_core::history::{EventKind, Phase, Value};
 use duress_lifecycle::LAST_ROUND_FACT;
@@ -37,5 +38,5 @@ pub(super) fn require_all(decision: Decision, run: &RunView<'_>, scenario: &Scen
         return decision;
     }
     let shortfall = format!("The run ended after round {begun} of {planned}{reason}.");
-    decision.with(Examination::silent("rounds").with(Evidence::new(Obligation::Complete, Some(shortfall))))
+    decision.with(Report::silent("rounds").with(Evidence::new(Obligation::Complete, Some(shortfall))))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use duress_checker_api::{Examination, RunView};
+use duress_checker_api::{Report, RunView};
 use duress_core::history::exits::{ExcusedExit, ExitReason};
 use duress_core::history::{EventKind, Host, Time, TypedFact};
 use duress_fault::Kind;
@@ -42,5 +42,5 @@ pub(super) fn examine(directory: &RunDir, run: &RunView<'_>) -> Option<FileCheck
          no finished job."
     );
     let signature = format!("{} stops", node.trim_end_matches(|c: char| c.is_ascii_digit()));
-    Some(FileCheck::new(NAME, Examination::invalid(NAME, summary).with_signatures(vec![signature]).at(Some(time))))
+    Some(FileCheck::new(NAME, Report::invalid(NAME, summary).with_signatures(vec![signature]).at(Some(time))))
 }

@@ -120,7 +120,7 @@ impl<'a> MachineExecutor<'a> {
 fn requested(names: &[String]) -> Result<ExtraFaults, Failure> {
     let kind = |name: &String| {
         Kind::named(name).ok_or_else(|| {
-            let known: Vec<&str> = Kind::ALL.iter().map(|(kind, _)| kind.standard_name()).collect();
+            let known: Vec<&str> = Kind::ALL.iter().map(|(kind, _)| kind.name()).collect();
             Failure::Usage(format!("--also {name}: unknown fault; choose from {}", known.join(", ")))
         })
     };

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use duress_checker_api::{Class, Examination, Run};
+use duress_checker_api::{Class, Report, Run};
 use duress_core::history::Time;
+use duress_core::migration;
 use duress_health::liveness::{self, Diagnosis, Storm};
 use duress_program_sim_api::{AbortCause, OPTIONS_FILE, RECORD_FILE, SimulationOptions, SimulationRecord};
 
@@ -30,7 +31,9 @@ pub(crate) fn options(directory: &RunDir) -> SimulationOptions {
 
 /// The supervisor's record, if the run has a readable one.
 pub fn record(directory: &RunDir) -> Option<SimulationRecord> {
-    files::read_json(&directory.path().join(RECORD_FILE))
+    let mut record = files::read_json(&directory.path().join(RECORD_FILE))?;
+    migration::simulation::upgrade(&mut record);
+    serde_json::from_value(record).ok()
 }
 
 /// A function that replaces the simulation's paths in a text with those of this machine. Those in the project become
@@ -62,7 +65,7 @@ pub(crate) fn user_paths(directory: &RunDir) -> impl Fn(&str) -> String + use<> 
 
 /// The only examination of a simulation that ended early. Its history is not checked, because the target may have been
 /// misled by the call that the simulator could not handle.
-pub(crate) fn early_end(directory: &RunDir) -> Option<Examination> {
+pub(crate) fn early_end(directory: &RunDir) -> Option<Report> {
     let summary = match record(directory) {
         Some(SimulationRecord { aborted: Some(reason), .. }) => format!("The simulation could not continue: {reason}"),
         Some(SimulationRecord { stopped: true, .. }) => "The simulation was stopped by --until".into(),
@@ -74,7 +77,7 @@ pub(crate) fn early_end(directory: &RunDir) -> Option<Examination> {
         None if executed(directory) => format!("The simulation did not finish: {RECORD_FILE} is missing or unreadable"),
         _ => return None,
     };
-    Some(Examination::unknown(CHECKER, Class::Inconclusive, summary))
+    Some(Report::unknown(CHECKER, Class::Inconclusive, summary))
 }
 
 /// The storm that ended a simulation after all faults were healed, if one did.

@@ -402,7 +402,7 @@ const OVERHEAD: Duration = Duration::from_secs(5);
 pub fn estimate(scenarios: &[Scenario], jobs: usize) -> Duration {
     let mut workers = vec![Duration::ZERO; jobs.min(scenarios.len()).max(1)];
     for scenario in scenarios {
-        workers[0] += scenario.time + OVERHEAD;
+        workers[0] += scenario.duration + OVERHEAD;
         workers.sort_unstable();
     }
     workers.pop().unwrap_or_default()

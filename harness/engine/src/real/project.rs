@@ -201,7 +201,7 @@ pub fn try_tests(
 ) -> Result<Option<UnrepeatableTests>, Failure> {
     // The seed is fixed, so that all shards of a hunt come to the same result.
     let (name, time) = (format!("{}-trial", scenario.name), Duration::from_secs(1));
-    let mut trial = Scenario { name, time, faults: Faults::None, seed: Some(0), ..scenario.clone() };
+    let mut trial = Scenario { name, duration: time, faults: Faults::None, seed: Some(0), ..scenario.clone() };
     schedule_tests(&mut trial, "trial")?;
     let batch = Batch::new(engine, preflight::backend(engine, backend)?, out, Some(1), Keep::Failures);
     batch.validate(&trial)?;

@@ -59,7 +59,7 @@ fn run_controls(run: &Subject<'_>, suspects: &BTreeSet<String>, own: Option<Verd
     let is_cleared = || below(run, suspects, Standing::Cleared).is_empty();
     let mut calm = run.calm_scenario();
     // A hunt's run can have many rounds.
-    calm.time = run.scenario.limits.round.unwrap_or(calm.time).min(calm.time);
+    calm.duration = run.scenario.limits.round.unwrap_or(calm.duration).min(calm.duration);
     // The programs may make the call only after a fault.
     let mut native = run.engine.backend(NATIVE).and_then(|backend| {
         let fits = |scenario: &&Scenario| preflight::check(run.engine, backend, scenario).is_ok();

@@ -29,13 +29,13 @@ pub(super) fn blame(run: &Subject<'_>, checked: &RunResults) -> Result<bool, Fai
             Some(lifetime) if lifetime.is_none_or(|lifetime| lifetime >= exited) => lifetime,
             _ => {
                 let mut calm = run.calm_scenario();
-                calm.time = exited + MARGIN;
+                calm.duration = exited + MARGIN;
                 let finishes = run.control(run.backend, &calm, |control| {
                     let view = control.results.as_ref().and_then(RunResults::view)?;
                     Some(completions(&view).iter().any(|(own, _)| *own == node))
                 })?;
                 let Some(finishes) = finishes else { continue };
-                let lifetime = (!finishes).then_some(calm.time);
+                let lifetime = (!finishes).then_some(calm.duration);
                 lock(&lifetimes.0).insert(key, lifetime);
                 lifetime
             }

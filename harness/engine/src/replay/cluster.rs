@@ -169,9 +169,9 @@ pub(super) fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, str
         let fault = by_role(&timed.fault, timed.number, &run.events);
         let number = faults.len() as u64 + 1;
         renumbered.insert(timed.number, number);
-        let shortest = Duration::from_millis((fault.kind().needs_duration() || !timed.lasts.is_zero()).into());
-        let (at, lasts) = (timed.at * stretch, (timed.lasts * stretch).max(shortest));
-        faults.push(TimedFault { when: timed.when.clone(), ..TimedFault::new(number, at, lasts, fault) });
+        let shortest = Duration::from_millis((fault.kind().needs_duration() || !timed.duration.is_zero()).into());
+        let (at, duration) = (timed.at * stretch, (timed.duration * stretch).max(shortest));
+        faults.push(TimedFault { when: timed.when.clone(), ..TimedFault::new(number, at, duration, fault) });
     }
     for fault in &mut faults {
         if let Some(Trigger::Faults { numbers, .. }) = &mut fault.when {
@@ -181,7 +181,7 @@ pub(super) fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, str
     let end = faults.iter().map(TimedFault::end).max().unwrap_or_default();
     scenario.steps.iter_mut().for_each(|step| step.at *= stretch);
     let end = scenario.steps.last().map_or(end, |step| step.at.max(end));
-    scenario.time = scenario.time.max(end + Duration::from_secs(1));
+    scenario.duration = scenario.duration.max(end + Duration::from_secs(1));
     scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
     let workload = &mut scenario.workload;
     let min_concurrency = if workload.has_own_pace() { 4 } else { 10 };
@@ -212,7 +212,7 @@ fn by_role(fault: &Fault, number: u64, events: &[Event]) -> Fault {
         }
     }
     let selector = match () {
-        () if leads => Selector::Primary,
+        () if leads => Selector::Leader,
         () if accessing.values().any(|host| host.as_ref() == Some(name)) => Selector::Holder,
         () => return fault.clone(),
     };

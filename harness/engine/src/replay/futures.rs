@@ -49,7 +49,7 @@ impl ProgramRepro {
             ));
         }
         let main = events.iter().find(|event| matches!(event.kind, EventKind::Phase { phase: Phase::Main }));
-        let last = main.map_or(0, |main| main.time.0 + scenario.time.saturating_sub(LAST_MOMENT).as_nanos() as u64);
+        let last = main.map_or(0, |main| main.time.0 + scenario.duration.saturating_sub(LAST_MOMENT).as_nanos() as u64);
         let past = &Past::new(until(events, Time(last)), Vec::new());
         let brancher = Brancher { batch, scenario, anomaly, events, past };
         let jobs = batch.validate(&brancher.future(past.main_began, Seed(0)))?;
@@ -113,13 +113,13 @@ impl Brancher<'_> {
         faults.sort_by_key(|timed| timed.number);
         for timed in &mut faults {
             let varied = self.past.vary(timed, moment, seed).unwrap_or_else(|| self.harmless(timed));
-            let at = micros(varied.at).min(scenario.time.saturating_sub(LAST_MOMENT).max(timed.at));
-            let lasts = micros(varied.lasts).max(timed.lasts.min(MINIMUM));
-            *timed = TimedFault { at, lasts: lasts.min(scenario.time.saturating_sub(at)), ..varied };
+            let at = micros(varied.at).min(scenario.duration.saturating_sub(LAST_MOMENT).max(timed.at));
+            let duration = micros(varied.duration).max(timed.duration.min(MINIMUM));
+            *timed = TimedFault { at, duration: duration.min(scenario.duration.saturating_sub(at)), ..varied };
         }
         let delay = self.delay(micros(seed.decide(&[0]).between(MINIMUM, 2 * MINIMUM)));
-        let lasts = micros(seed.decide(&[1]).between(MAX_DELAYED / 5, MAX_DELAYED)).min(scenario.time - now);
-        faults.push(TimedFault::new(faults.len() as u64 + 1, now, lasts, delay));
+        let duration = micros(seed.decide(&[1]).between(MAX_DELAYED / 5, MAX_DELAYED)).min(scenario.duration - now);
+        faults.push(TimedFault::new(faults.len() as u64 + 1, now, duration, delay));
         Scenario { faults: Faults::Scripted(faults), ..scenario.clone() }
     }
 

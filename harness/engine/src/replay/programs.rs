@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use duress_checker_api::evidence::Evidence;
-use duress_checker_api::{Examination, Obligation, Verdict, text};
+use duress_checker_api::{Obligation, Report, Verdict, text};
 use duress_hunt::{Anomaly, FailedCheck, Property, remove_known};
 use duress_scenario::Scenario;
 
@@ -124,7 +124,7 @@ impl ProgramRepro {
         let Some(fault) = (&required - &Situation::of(checked.events()).triggers).pop_first() else { return };
         let shortfall = format!("Fault {fault} came at its timeout, because the event of its trigger did not occur.");
         let evidence = Evidence::new(Obligation::TriggersFired, Some(shortfall));
-        checked.decision = checked.decision.clone().with(Examination::silent("triggers").with(evidence));
+        checked.decision = checked.decision.clone().with(Report::silent("triggers").with(evidence));
         check::store(batch.engine(), directory, &checked.decision);
     }
 

@@ -173,8 +173,9 @@ impl CachedChecker {
             besides: 0,
             excerpt: false,
             before: Vec::new(),
+            packed: None,
         };
-        let is_valid = self.small.judge.judge(&run, &Settings::default()).verdict != Verdict::Invalid;
+        let is_valid = self.small.checker.check(&run, &Settings::default()).verdict != Verdict::Invalid;
         cache().insert(history.clients.clone(), is_valid);
         is_valid
     }

@@ -404,7 +404,7 @@ impl Driver<'_> {
         }
         cluster.write_statuses()?;
         cluster.stop()?;
-        summary.incidents = cluster.site.mishaps();
+        summary.incidents = cluster.site.incidents();
         summary.captured = cluster.site.captured().map(|captured| (captured.frames, captured.missed));
         cluster.site.down()?;
         Ok(summary)

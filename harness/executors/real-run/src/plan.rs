@@ -142,7 +142,7 @@ pub struct RealRunSummary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub captured: Option<(u64, u64)>,
     /// Unplanned infrastructure incidents, such as broken connections or drifting real clocks.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", rename = "mishaps")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub incidents: Vec<String>,
 }
 

@@ -57,7 +57,7 @@ async fn run_recorded(
 ) -> Result<RealRunSummary, RunError> {
     capabilities::check(backend, &plan.placement, &plan.config.schedule, plan.config.heal_first.is_some())?;
     // A script has microseconds, and the script of a plan's faults must give the same simulated run.
-    for time in plan.config.schedule.iter_mut().flat_map(|timed| [&mut timed.at, &mut timed.lasts]) {
+    for time in plan.config.schedule.iter_mut().flat_map(|timed| [&mut timed.at, &mut timed.duration]) {
         *time = Duration::new(time.as_secs(), time.subsec_micros() * 1_000);
     }
     let history = plan.directory.join("history.jsonl");

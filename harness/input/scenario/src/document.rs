@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
+use duress_core::migration::scenario::Scope;
 use duress_core::plugin::PluginCatalog;
 use duress_yaml::{Dialect, ErrorKind, Limits, MAX_DEPTH, Reader, Span};
 
 use crate::error::{Problem, SourceLocation, excerpt};
-use crate::migration::Scope;
 
 /// The maximum size of a scenario file, in bytes.
 pub(crate) const MAX_BYTES: usize = 1 << 20;

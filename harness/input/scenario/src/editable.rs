@@ -41,7 +41,7 @@ impl Scenario {
 
     /// Removes the defaults from the entry of a script that injects `fault`.
     fn shorten_entry(&self, entry: &mut Value, fault: &duress_fault::Fault) {
-        let kind = fault.kind().standard_name();
+        let kind = fault.kind().name();
         let mut alone = crate::fault_to_yaml(fault);
         prune(&mut alone, &|file| self.stored_fault(&text(&file), "").is_ok_and(|read| read == *fault));
         entry[kind] = alone[kind].clone();

@@ -158,9 +158,9 @@ pub(crate) fn closest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     (distance(nearest) <= allowed || starts).then_some(nearest)
 }
 
-/// The known name of a fault or a role whose word in histories is similar to `name`, as `crash` is to `crush`.
-fn closest_in_histories(name: &str, known: &[&str]) -> Option<&'static str> {
-    let mut renamed = duress_fault::RENAMED.iter().filter(|(current, _)| known.contains(current));
+/// The known name of a fault or a role whose old name is similar to `name`.
+fn closest_by_old_name(name: &str, known: &[&str]) -> Option<&'static str> {
+    let mut renamed = duress_core::migration::names::FAULTS.iter().filter(|(current, _)| known.contains(current));
     renamed.find(|(_, old)| closest(name, &[old]).is_some()).map(|(current, _)| *current)
 }
 
@@ -188,7 +188,7 @@ pub(crate) fn did_you_mean(name: &str, known: &[&str], label: &str) -> String {
     let list = format!("{label}: {}", known.join(", "));
     let synonym =
         SYNONYMS.into_iter().find(|(other, ours)| *other == name && known.contains(ours)).map(|(_, ours)| ours);
-    match synonym.or_else(|| closest(name, known)).or_else(|| closest_in_histories(name, known)) {
+    match synonym.or_else(|| closest(name, known)).or_else(|| closest_by_old_name(name, known)) {
         Some(nearest) if known.len() > MAX_LISTED_NAMES => format!("did you mean `{nearest}`?"),
         Some(nearest) => format!("did you mean `{nearest}`? ({list})"),
         None => match &related(name, known)[..] {

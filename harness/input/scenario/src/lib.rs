@@ -37,7 +37,6 @@ mod keep;
 mod known_findings;
 mod limits;
 mod log_patterns;
-mod migration;
 mod origin;
 mod overrides;
 mod plugin_options;
@@ -47,6 +46,7 @@ mod scenario;
 mod secrets;
 mod steps;
 mod target;
+mod upgrade;
 mod workload;
 mod yaml;
 

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use duress_core::migration::scenario::Scope;
 use duress_core::plugin::PluginCatalog;
 
 use crate::Error;
 use crate::document::{self, Located};
 use crate::error::{Problem, SourceLocation, excerpt};
-use crate::migration::{self, Scope};
+use crate::upgrade;
 
 /// A value for a dotted path of the scenario, from the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +47,7 @@ impl Override {
     pub(crate) fn apply(&self, root: &mut Located, plugins: &PluginCatalog<'_>) -> Result<(), Problem> {
         let value = document::parse(&self.value, Some(&self.typed))?;
         document::set(root, &self.path, value, plugins)?;
-        migration::upgrade(root, Scope::Root, plugins)
+        upgrade::upgrade(root, Scope::Root, plugins)
     }
 }
 
@@ -64,7 +65,7 @@ pub struct Options {
     /// `--checkers`: names with commas between them.
     pub checkers: Option<String>,
     /// `--duration`
-    pub time: Option<String>,
+    pub duration: Option<String>,
     /// `--nodes`
     pub nodes: Option<String>,
     /// `--concurrency`
@@ -94,7 +95,7 @@ impl Options {
             ("--workload", "workload.kind", &self.workload),
             ("--faults", "faults", &faults),
             ("--checkers", "checkers", &checkers),
-            ("--duration", "duration", &self.time),
+            ("--duration", "duration", &self.duration),
             ("--nodes", "target.nodes", &self.nodes),
             ("--concurrency", "workload.concurrency", &self.concurrency),
             ("--rate", "workload.rate", &self.rate),

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use duress_core::migration;
 use duress_core::plugin::docs;
 use duress_fault::{AdminFault, Effect, HostFault, Kind, On};
 
@@ -10,7 +11,6 @@ use crate::error::Problem;
 use crate::faults::effects;
 use crate::fields::Field;
 use crate::limits::LIMITS;
-use crate::migration;
 
 /// A key's name, allowed values, default and description.
 type Key = (&'static str, &'static str, &'static str, &'static str);
@@ -180,8 +180,8 @@ pub fn reference() -> String {
 
 fn old_names() -> String {
     let mut text = String::from("| name | old name | where |\n|---|---|---|\n");
-    let values = ("a fault's kind, selector, grudge or role", duress_fault::RENAMED);
-    for (place, renamed) in migration::RENAMED.into_iter().chain([values]) {
+    let values = ("a fault's kind, selector, grudge or role", migration::names::FAULTS);
+    for (place, renamed) in migration::scenario::RENAMED.into_iter().chain([values]) {
         for (current, old) in renamed {
             let _ = writeln!(text, "| `{current}` | `{old}` | {place} |");
         }
@@ -200,7 +200,7 @@ pub fn fault_table() -> String {
         let keys = optional_keys(kind).expect("every example is valid");
         let keys: Vec<String> = keys.iter().map(|key| format!("`{key}`")).collect();
         let (_, page) = page(kind);
-        let _ = writeln!(text, "| [`{kind:#}`]({page}.md) | {description} | `{example}` | {} |", keys.join(", "));
+        let _ = writeln!(text, "| [`{kind}`]({page}.md) | {description} | `{example}` | {} |", keys.join(", "));
     }
     text
 }

@@ -12,7 +12,7 @@ const MAX_ROUNDS: usize = 1_000;
 impl Scenario {
     /// The rounds of the main phase.
     pub fn rounds(&self) -> Rounds {
-        Rounds::new(self.limits.round, self.time)
+        Rounds::new(self.limits.round, self.duration)
     }
 
     /// The reason why the main phase cannot be divided into rounds, if there is one.

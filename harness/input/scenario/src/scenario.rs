@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use duress_core::migration::scenario::Scope;
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_deploy_api::{Network, Placement};
@@ -17,10 +18,10 @@ use crate::faults::FaultContext;
 use crate::fields::Field;
 use crate::hosts::{read_placement, write_placement};
 use crate::keep::{read_kept_paths, write_kept_paths};
-use crate::migration::{self, FORMAT, Scope};
 use crate::origin::Origin;
 use crate::secrets;
 use crate::steps::{self, Step, StepAction, StepContext};
+use crate::upgrade::{self, FORMAT};
 use crate::workload::{CLIENT_EXAMPLE, MISSING_CLIENT, lacks_client, tested_services};
 use crate::yaml::{self, map_of_set, optional, time};
 use crate::{CheckerConfig, Faults, Heal, KnownFinding, Limits, LogPatterns, Options, Override, Target, Workload};
@@ -37,7 +38,7 @@ pub struct Scenario {
     /// How many client hosts there are: `c1`, `c2`, …. Clients are spread over them.
     pub clients: u16,
     /// How long operations are invoked and faults injected.
-    pub time: Duration,
+    pub duration: Duration,
     /// The placement of nodes, for backends that offer a choice.
     pub hosts: Placement,
     /// The absolute paths at which the writes of programs outlast the run.
@@ -107,8 +108,8 @@ impl Scenario {
                 let problem = Problem::new(&start, "the scenario is empty");
                 return Err(problem.suggest(minimal_example(plugins)));
             }
-            migration::check_format(&root)?;
-            migration::upgrade(&mut root, Scope::Root, plugins)?;
+            upgrade::check_format(&root)?;
+            upgrade::upgrade(&mut root, Scope::Root, plugins)?;
             // A root that is not a map gets its own error below.
             if root.is_map() {
                 overrides.iter().try_for_each(|one| one.apply(&mut root, plugins))?;
@@ -170,13 +171,13 @@ impl Scenario {
     fn fault_from(&self, origin: Origin, text: &str, file: &str) -> Result<Fault, Error> {
         let read = || {
             let mut root = document::parse(text, None)?;
-            self.with_own_plugins(|plugins| migration::upgrade(&mut root, Scope::Faults, plugins))?;
+            self.with_own_plugins(|plugins| upgrade::upgrade(&mut root, Scope::Faults, plugins))?;
             let context = FaultContext {
                 target: &self.target,
                 workload: &self.workload,
                 lock_workload: None,
                 clients: self.clients,
-                time: self.time,
+                time: self.duration,
                 origin,
                 names_groups: origin == Origin::User,
             };
@@ -225,7 +226,7 @@ impl Scenario {
     pub fn schedule(&self, seed: Seed) -> Schedule {
         match &self.faults {
             Faults::Planned(plan) if self.rounds().count() > 1 => plan.schedule_in_rounds(seed, self.rounds()),
-            faults => faults.schedule(seed, self.time),
+            faults => faults.schedule(seed, self.duration),
         }
     }
 
@@ -240,7 +241,7 @@ impl Scenario {
 
     /// Whether the faults are those that the target gets if a scenario names none.
     pub fn has_default_faults(&self) -> bool {
-        self.faults == Faults::default_for(&self.target, self.time)
+        self.faults == Faults::default_for(&self.target, self.duration)
     }
 
     /// The size of the quorum that is healed first and must then serve, if requested.
@@ -384,7 +385,7 @@ impl Scenario {
             target,
             workload,
             clients,
-            time,
+            duration: time,
             hosts,
             keep,
             faults,
@@ -426,7 +427,7 @@ impl Scenario {
             ("target", self.target.write()),
             ("workload", self.workload.write()),
             ("clients", self.clients.into()),
-            ("duration", time(self.time)),
+            ("duration", time(self.duration)),
             ("hosts", optional(hosts)),
             ("keep", write_kept_paths(&self.keep)),
             ("faults", self.faults.write()),

@@ -4,13 +4,13 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_core::migration::scenario::{Scope, upgrade_path};
 use duress_core::plugin::admin::ServiceNodes;
 use duress_core::plugin::{Administration, Bug, OptionError, Opts, PluginCatalog, Shrink, TargetFacts, Value};
 use duress_fault::{AdminFault, Effect, Fault, Kind, Plan};
 
 use crate::error::Problem;
 use crate::fields::{Field, Fields};
-use crate::migration::{self, Scope};
 use crate::origin::Origin;
 use crate::plugin_options::{self, OptionReader};
 
@@ -157,7 +157,7 @@ impl Target {
 
     /// The current form of a path into the target's options that an earlier release may have stored.
     pub fn upgrade_path(&self, path: &[String]) -> Vec<String> {
-        migration::upgrade_path(path, Scope::Options(self.plugin.options()))
+        upgrade_path(path, Scope::Options(self.plugin.options()))
     }
 
     /// Whether the target has a leader.

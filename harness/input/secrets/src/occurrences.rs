@@ -103,9 +103,9 @@ impl Finder {
         }
         let texts = needles.iter().map(|needle| needle.text.as_bytes());
         let firsts = texts.clone().map(|text| &text[..text.len().min(UNMISTAKABLE_BYTES)]);
-        let lasts = texts.map(|text| &text[text.len().saturating_sub(UNMISTAKABLE_BYTES)..]);
+        let duration = texts.map(|text| &text[text.len().saturating_sub(UNMISTAKABLE_BYTES)..]);
         let ends =
-            AhoCorasick::new(firsts.chain(lasts)).expect("bounded inputs have far fewer than 2^31 bytes of values");
+            AhoCorasick::new(firsts.chain(duration)).expect("bounded inputs have far fewer than 2^31 bytes of values");
         Finder { needles, ends }
     }
 

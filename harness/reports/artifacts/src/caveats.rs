@@ -91,7 +91,7 @@ fn outage_caveat(checked: &RunResults, facts: &TargetFacts) -> Option<String> {
     Some(format!(
         "No operation succeeded for {:.1} s from {from}, during this fault: {}. The target assumes that {}.",
         length.as_secs_f64(),
-        duress_fault::standard_description(&fault.what),
+        fault.what,
         facts.assumes
     ))
 }

@@ -8,7 +8,6 @@ use duress_checker_api::{Run, RunView, Verdict, text};
 use duress_core::plugin::TargetFacts;
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, hunt, program, program_sim, scenario};
-use duress_fault::Kind;
 use duress_report::ci::CiRun;
 use duress_report::html::{EventList, Finding, HtmlReport, counterexample_diagrams};
 use duress_report::terminal;
@@ -149,13 +148,13 @@ fn store_html(engine: &Engine, html: &str, directory: &RunDir) {
 /// Describes a long-running cluster from its history. Its scenario has no faults, and only a maximum duration.
 fn describe_drill(scenario: &Scenario, run: &RunView<'_>) -> String {
     let injected: Vec<_> = run.faults.iter().filter(|fault| fault.start.is_some()).collect();
-    let kinds: BTreeSet<&str> = injected.iter().map(|fault| Kind::standardize(&fault.kind)).collect();
+    let kinds: BTreeSet<&str> = injected.iter().map(|fault| fault.kind.as_str()).collect();
     let faults = match injected.len() {
         0 => "no faults".into(),
         count => format!("{} ({})", text::count(count, "manual fault"), Vec::from_iter(kinds).join(", ")),
     };
     let mut actual = scenario.clone();
-    actual.time = Duration::from_secs(run.end.seconds().ceil() as u64);
+    actual.duration = Duration::from_secs(run.end.seconds().ceil() as u64);
     scenario::describe_with(&actual, &faults)
 }
 

@@ -201,7 +201,7 @@ impl HistoryReport<'_> {
         for remark in &self.history.account.remarks {
             facts.push(("Note", format!("{}: {}, the first on line {}", remark.what, remark.count, remark.line)));
         }
-        let discarded = self.results.reports.iter().filter_map(|report| report.figures.get("discarded_reads"));
+        let discarded = self.results.reports.iter().filter_map(|report| report.metrics.get("discarded_reads"));
         if let Some(discarded) = discarded.map(|reads| *reads as usize).max() {
             let reads = count(discarded, "read");
             facts.push(("Note", format!("{reads} of nil not checked; use --nil-read unset if nil means \"unset\"")));

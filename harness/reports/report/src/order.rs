@@ -8,10 +8,12 @@ pub fn name_key(name: &str) -> (&str, usize, &str) {
     (prefix, rest.bytes().take_while(u8::is_ascii_digit).count(), rest)
 }
 
-/// The metrics of a report. Some are named after a node.
-pub fn metrics(report: &Report) -> Vec<(&str, f64)> {
-    let mut metrics: Vec<_> = report.figures.iter().map(|(name, value)| (name.as_str(), *value)).collect();
-    metrics.sort_by_key(|(name, _)| name_key(name));
+/// The metrics of a report, some of which are named after a node, and its counts of anomalies.
+pub fn metrics(report: &Report) -> Vec<(String, f64)> {
+    let counts = report.counts.iter().map(|(kind, count)| (kind.signature(), *count as f64));
+    let mut metrics: Vec<_> =
+        report.metrics.iter().map(|(name, value)| (name.to_string(), *value)).chain(counts).collect();
+    metrics.sort_by(|(one, _), (other, _)| name_key(one).cmp(&name_key(other)));
     metrics
 }
 

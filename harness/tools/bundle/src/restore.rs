@@ -23,7 +23,7 @@ use crate::mounts::{Directories, show_dependencies, show_folders, show_home};
 use crate::open::{Archive, INHERITED, PROJECT};
 use crate::standalone::IMAGES;
 use crate::unpack::{Environment, UNPACKED, Unpacked, unpack};
-use crate::{home, released};
+use crate::{home, migration};
 
 /// The number of files that the request for consent names.
 const MAX_LISTED: usize = 100;
@@ -66,7 +66,7 @@ pub(crate) fn restore(
     let mut directories = Directories::new();
     if layout.folders.is_empty() {
         let mounted;
-        (yaml, mounted) = released::mount_checkouts(engine, yaml);
+        (yaml, mounted) = migration::mount_checkouts(engine, yaml);
         directories.extend(mounted.into_iter().chain([root.clone()]).map(|path| (path.clone(), vec![path])));
     }
     // Only earlier releases have this list.
@@ -201,16 +201,16 @@ fn load_archives(
     provenance: &mut Provenance,
 ) -> Result<(), Failure> {
     let names: Vec<String> =
-        archive.names().filter(|name| name.starts_with(IMAGES) || name == released::SYSTEM).collect();
+        archive.names().filter(|name| name.starts_with(IMAGES) || name == migration::SYSTEM).collect();
     for name in names {
         let failed = |error| Failure::infrastructure(&format!("cannot load the bundle's {name:?}"), error);
         let mut file = tempfile::NamedTempFile::new_in(out.join(UNPACKED)).map_err(failed)?;
         archive.extract(&name, file.as_file_mut())?;
         let root = images::load(engine, &format!("{name:?} of the bundle"), file.path()).map_err(failed)?;
-        if name == released::SYSTEM {
+        if name == migration::SYSTEM {
             let Surroundings { variables, root: system, .. } = &mut provenance.surroundings;
             *system = Some(root);
-            let path = archive.field(released::SEARCH_PATH)?.unwrap_or_default();
+            let path = archive.field(migration::SEARCH_PATH)?.unwrap_or_default();
             variables.get_or_insert_default().insert("PATH".into(), path);
         } else {
             provenance.has_images = true;

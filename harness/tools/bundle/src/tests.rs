@@ -105,7 +105,7 @@ target:
     let fixture = Fixture::new(&[("db.conf", "port 1\nmasterauth hidden5\n")]);
     let records = [
         ("history.jsonl", "{\"type\":\"fail\",\"f\":\"read\",\"error\":\"bad hidden\\\"2\"}\n{\"error\":\"hidden3"),
-        ("run.json", "{\n  \"mishaps\": [\"hidden4 in /home/ada/x\"]\n}\n"),
+        ("run.json", "{\n  \"incidents\": [\"hidden4 in /home/ada/x\"]\n}\n"),
         ("nodes/n1/log", "got hidden5, then password=hidden6\n"),
         (
             "report.html",

@@ -14,7 +14,7 @@ use serde_yaml::Value;
 
 use crate::layout::{FILES, HOME_FOLDER, Kind, Layout, is_inside};
 use crate::open::{Archive, MAX_FILES, MAX_TREE_BYTES};
-use crate::{home, released};
+use crate::{home, migration};
 
 /// The folder of a store into which bundles are unpacked. The files stay, because the replayed runs refer to them.
 pub(crate) const UNPACKED: &str = ".bundles";
@@ -63,7 +63,7 @@ pub(crate) fn unpack(
         )));
     };
     if is_released {
-        values.push((released::ROOT_TOKEN.into(), root_text.into()));
+        values.push((migration::ROOT_TOKEN.into(), root_text.into()));
     }
     let fill = |text: &str| {
         let edits = values.iter().flat_map(|(token, value)| {
@@ -85,7 +85,7 @@ pub(crate) fn unpack(
     complete_tree(&layout, &root).map_err(failed)?;
     secrets::visit_strings(&mut scenario, &mut |text| *text = fill(text));
     if is_released && archive.is_portable() {
-        released::set_directories(&mut scenario, &root)
+        migration::set_directories(&mut scenario, &root)
             .ok_or_else(|| archive.invalid(&"`here` is outside the bundle"))?;
     }
     Ok(Unpacked { root, layout, scenario })

@@ -1,25 +1,6 @@
 //! The result of one diagnostic check.
 
-use serde::{Serialize, Serializer};
-
-/// Checks that were released under another name. JSON output keeps that name, because scripts select checks by it.
-const RELEASED_NAMES: &[(&str, &str)] = &[
-    ("fsync latency", "a disk that syncs quickly"),
-    ("startup", "nodes start and answer"),
-    ("run without faults", "answers make sense"),
-    ("leader detection", "somebody leads"),
-    ("fault `kill`", "fault `crash`"),
-    ("recovery", "every node answers again"),
-    ("unreachable server", "nobody serves"),
-    ("server address", "whom it asks"),
-    ("write and read", "a value comes back"),
-    ("unsupported operation", "what it doesn't know"),
-];
-
-fn released_name<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
-    let renamed = RELEASED_NAMES.iter().find(|(current, _)| *current == name);
-    serializer.serialize_str(renamed.map_or(name, |(_, released)| released))
-}
+use serde::Serialize;
 
 /// The outcome of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -50,7 +31,6 @@ impl State {
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Check {
     /// The subject of the check.
-    #[serde(serialize_with = "released_name")]
     pub name: String,
     /// Whether the check passed.
     pub state: State,

@@ -13,7 +13,7 @@ use duress_core::seed::Seed;
 use duress_deploy_api::Backend;
 use duress_engine::program_sim::{self, SimulationOptions};
 use duress_engine::{Engine, Failure, RunDir, SIM, files, real};
-use duress_fault::standard_description;
+use duress_fault::Kind;
 use duress_health::crashes::UnexpectedExits;
 use duress_real_run::RealRunSummary;
 use duress_scenario::Scenario;
@@ -165,7 +165,7 @@ fn run_checks(engine: &Engine, subject: &Subject<'_>) -> Result<Vec<Check>, Fail
     checks.extend(roles(&baseline));
     let mut kinds = kinds(&read(engine, subject, &[])?);
     for names in std::mem::take(&mut kinds) {
-        let kind = names.standard;
+        let kind = names.name();
         // An unsupported fault kind must not prevent testing the others.
         match real::check(
             engine,
@@ -185,7 +185,7 @@ fn run_checks(engine: &Engine, subject: &Subject<'_>) -> Result<Vec<Check>, Fail
     if kinds.is_empty() {
         return Ok(checks);
     }
-    let names: Vec<_> = kinds.iter().map(|kind| kind.standard).collect();
+    let names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
     let faults = format!("faults={{kinds: [{}], interval: 4s, duration: 1500ms}}", names.join(", "));
     // The schedule uses every kind once before it repeats one.
     let time = format!("time={}s", 4 * kinds.len() + 3);
@@ -197,19 +197,12 @@ fn run_checks(engine: &Engine, subject: &Subject<'_>) -> Result<Vec<Check>, Fail
     Ok(checks)
 }
 
-/// The names of a fault kind in output and in histories.
-#[derive(PartialEq)]
-struct KindNames {
-    standard: &'static str,
-    recorded: &'static str,
-}
-
 /// The fault kinds in a scenario's schedule.
-fn kinds(scenario: &Scenario) -> Vec<KindNames> {
+fn kinds(scenario: &Scenario) -> Vec<Kind> {
     let schedule = scenario.schedule(Seed(scenario.seed.unwrap_or_default()));
     let mut kinds = Vec::new();
     for timed in schedule.faults() {
-        let kind = KindNames { standard: timed.fault.kind().standard_name(), recorded: timed.fault.kind().name() };
+        let kind = timed.fault.kind();
         if !kinds.contains(&kind) {
             kinds.push(kind);
         }
@@ -245,7 +238,7 @@ fn starts(trial: &TrialRun) -> Check {
 
 /// Whether every node and sidecar kept running while there were no faults.
 fn stays_up(trial: &TrialRun) -> Check {
-    let report = Run::new(&trial.events, false).map(|run| UnexpectedExits.judge(&run, &Settings::default()));
+    let report = Run::new(&trial.events, false).map(|run| UnexpectedExits.check(&run, &Settings::default()));
     let result = match report {
         Ok(report) if report.verdict != Verdict::Valid => {
             Err(Diagnosis::new(report.summary, format!("The logs are in {}", trial.directory.path().display())))
@@ -346,10 +339,10 @@ fn roles(trial: &TrialRun) -> Option<Check> {
 }
 
 /// One check per fault kind, with its evidence.
-fn fault_checks(trial: &TrialRun, kinds: &[KindNames]) -> Vec<Check> {
+fn fault_checks(trial: &TrialRun, kinds: &[Kind]) -> Vec<Check> {
     let Ok(run) = Run::new(&trial.events, false) else { return Vec::new() };
-    let line = |kind: &KindNames| {
-        let span = run.faults.iter().find(|span| span.kind == kind.recorded);
+    let line = |kind: &Kind| {
+        let span = run.faults.iter().find(|span| span.kind == kind.name());
         let result = match span {
             None => Err(Diagnosis::new(
                 "the fault was never injected",
@@ -357,16 +350,14 @@ fn fault_checks(trial: &TrialRun, kinds: &[KindNames]) -> Vec<Check> {
             )),
             Some(span) => match span.evidence.iter().find(|evidence| !evidence.proven) {
                 Some(unverified) => Err(Diagnosis::new(
-                    format!("{}: {}", standard_description(&span.what), unverified.what),
+                    format!("{}: {}", span.what, unverified.what),
                     "An unverified fault makes the verdict `unknown`. docs/faults lists each fault's requirements",
                 )),
-                None if span.evidence.is_empty() => {
-                    Err(Diagnosis::new(standard_description(&span.what), "No evidence was recorded"))
-                }
-                None => Ok(format!("{}: {}", standard_description(&span.what), span.evidence[0].what)),
+                None if span.evidence.is_empty() => Err(Diagnosis::new(span.what.clone(), "No evidence was recorded")),
+                None => Ok(format!("{}: {}", span.what, span.evidence[0].what)),
             },
         };
-        Check::required(&format!("fault `{}`", kind.standard), "this scenario", result)
+        Check::required(&format!("fault `{}`", kind.name()), "this scenario", result)
     };
     kinds.iter().map(line).collect()
 }

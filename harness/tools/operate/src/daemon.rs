@@ -25,7 +25,7 @@ const SHUTDOWN_MARGIN: Duration = Duration::from_secs(300);
 
 /// Adapts a scenario to manual operation: no scheduled faults or steps, and the longest allowed duration.
 pub fn make_interactive(scenario: &mut Scenario) {
-    (scenario.faults, scenario.time, scenario.limits.min_ok) = (Faults::None, MAX_LIFETIME, 1);
+    (scenario.faults, scenario.duration, scenario.limits.min_ok) = (Faults::None, MAX_LIFETIME, 1);
     scenario.steps.clear();
 }
 
@@ -175,7 +175,7 @@ pub fn stop(engine: &Engine, cluster: &RegisteredCluster) -> Result<Option<Decis
 #[cfg(test)]
 mod tests {
     use duress_checker_api::decide;
-    use duress_checker_api::evidence::{Evidence, Examination};
+    use duress_checker_api::evidence::Evidence;
 
     use super::*;
 
@@ -194,7 +194,7 @@ mod tests {
             (Obligation::ReadBack, Class::Inconclusive, Verdict::Unknown),
         ] {
             let evidence = Evidence::new(obligation.clone(), Some("Unmet.".into())).with_class(class);
-            let decision = decide(&[], vec![Examination::silent("any").with(evidence)]);
+            let decision = decide(&[], vec![duress_checker_api::Report::silent("any").with(evidence)]);
             assert_eq!(shutdown_verdict(&decision), expected, "{obligation}");
         }
     }

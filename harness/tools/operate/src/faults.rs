@@ -40,7 +40,7 @@ pub(crate) fn menu(target: &Target) -> Vec<(String, Effect)> {
                 Effect::Admin(AdminFault::Action(name) | AdminFault::Upgrade(name)) => name.as_str(),
                 _ => description,
             };
-            entries.push((format!("{:<15} {detail}", kind.standard_name()), effect));
+            entries.push((format!("{:<15} {detail}", kind.name()), effect));
         }
     }
     entries
@@ -75,7 +75,7 @@ fn default_settings(kind: Kind) -> Map<String, Value> {
         Effect::Hosts(parameters) => Fault::Hosts { selector: Selector::One, effect: parameters },
         Effect::Admin(effect) => Fault::Admin { selector: Selector::One, effect },
     });
-    let mut settings = match fault.map(|fault| encode(&fault)[kind.standard_name()].take()) {
+    let mut settings = match fault.map(|fault| encode(&fault)[kind.name()].take()) {
         Some(Value::Object(settings)) => settings,
         _ => Map::new(),
     };

@@ -11,17 +11,14 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case")]
 pub enum ClusterRequest {
     /// Queries the status. The reply is a [`StatusReply`].
-    #[serde(rename = "look")]
     Status,
     /// Finds out whether the cluster serves. The reply is an [`Availability`](duress_real_run::Availability).
     Availability,
     /// Invokes an operation. The reply is a [`Completion`](duress_core::history::Completion).
-    #[serde(rename = "ask")]
     Invoke {
         /// The operation to invoke.
         op: Op,
         /// The client's name. Each client has one operation in flight.
-        #[serde(rename = "who")]
         client: String,
         /// The node to contact first.
         node: Option<Host>,
@@ -29,12 +26,10 @@ pub enum ClusterRequest {
         client_host: Option<Host>,
     },
     /// Injects a fault. The reply is a [`FaultEvidence`](duress_real_run::FaultEvidence).
-    #[serde(rename = "harm")]
     Inject {
         /// The fault in scenario syntax.
         fault: String,
         /// The time until the fault heals by itself; zero for a fault without a duration.
-        #[serde(rename = "lasts")]
         duration: Duration,
     },
     /// Heals the given faults, or all if the list is empty. The reply lists the healed faults.
@@ -64,7 +59,6 @@ pub enum ClusterRequest {
 #[derive(Clone, Debug, Deserialize)]
 pub struct StatusReply {
     /// The nodes, active faults and operation counts.
-    #[serde(rename = "look")]
     pub status: RunStatus,
     /// Whether the online checker has found a violation.
     pub violated: bool,

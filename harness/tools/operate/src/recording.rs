@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_core::history::{EventKind, Function, Host, Op, Phase, Stage, Time, jsonl};
+use duress_core::migration;
 use duress_engine::{Engine, Failure, RunDir, scenario};
 use duress_fault::{FaultTransition, TimedFault, Trigger};
 use duress_scenario::{Faults, Load, Scenario, Step, StepAction};
@@ -29,7 +30,7 @@ pub(crate) enum ManualAction {
         fault: String,
         /// The requested duration of an administrative fault; zero if it has none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        lasts: Option<Duration>,
+        duration: Option<Duration>,
     },
     /// A request that healed these faults.
     Heal { at: Duration, healed: Vec<u64> },
@@ -54,13 +55,15 @@ pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Fail
     let (mut previous, mut margin): (Option<(u64, Time)>, _) = (None, MARGIN);
     let mut admin_faults = BTreeMap::new();
     for line in records.lines() {
-        match serde_json::from_str(line).map_err(|e| failed(&e))? {
-            ManualAction::Fault { number, fault, lasts } => {
+        let mut action = serde_json::from_str(line).map_err(|e| failed(&e))?;
+        migration::clusters::upgrade_manual_action(&mut action);
+        match serde_json::from_value(action).map_err(|e| failed(&e))? {
+            ManualAction::Fault { number, fault, duration: requested } => {
                 // Skip faults that were never injected.
                 let Some((start, ended)) = times.get(&number) else { continue };
                 let fault = scenario.fault(&fault, "the manual fault").map_err(|e| failed(&e))?;
                 let duration = round(ended.unwrap_or(end).duration().saturating_sub(start.duration()));
-                let duration = duration.max(MIN_DURATION).min(lasts.unwrap_or(Duration::MAX));
+                let duration = duration.max(MIN_DURATION).min(requested.unwrap_or(Duration::MAX));
                 let mut timed = TimedFault::new(faults.len() as u64 + 1, round(since(*start)), duration, fault);
                 // An administrative step takes a different time in every run, and the next fault must still follow it.
                 if let Some((previous, finished)) = previous.filter(|(_, finished)| finished <= start) {
@@ -79,7 +82,7 @@ pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Fail
             ManualAction::Heal { at, healed } => {
                 for (index, start) in healed.iter().filter_map(|number| admin_faults.get(number)) {
                     let timed: &mut TimedFault = &mut faults[*index];
-                    timed.lasts = timed.lasts.min(round(at.saturating_sub(*start)).max(MIN_DURATION));
+                    timed.duration = timed.duration.min(round(at.saturating_sub(*start)).max(MIN_DURATION));
                 }
             }
             ManualAction::Invoke { at, op, node, client_host } => match op.f {
@@ -106,7 +109,7 @@ pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Fail
     }
     let last = steps.last().map_or(Duration::ZERO, |step| step.at).max(since(end));
     scenario.name = format!("{:.56}-by-hand", scenario.name);
-    scenario.time = (Duration::from_secs(last.as_secs()) + margin).min(scenario.time);
+    scenario.duration = (Duration::from_secs(last.as_secs()) + margin).min(scenario.duration);
     scenario.steps = steps;
     scenario.faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
     if let Err(error) = Scenario::parse_stored(&scenario.to_yaml(), "recording", &engine.definitions()) {

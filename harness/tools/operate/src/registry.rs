@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use duress_checker_api::Decision;
+use duress_core::migration::clusters::upgrade_registration;
+use duress_engine::files::parse_upgraded;
 use duress_engine::{Failure, RunDir, check, program};
 use duress_local::{ProcessIdentity, ProcessLiveness};
 use duress_report::text::shell_word;
@@ -25,7 +27,6 @@ pub struct RegisteredCluster {
     #[serde(with = "path")]
     pub directory: PathBuf,
     /// The daemon process, as a formatted [`ProcessIdentity`].
-    #[serde(rename = "keeper")]
     pub daemon: String,
 }
 
@@ -71,7 +72,7 @@ impl RegisteredCluster {
         let files = files.flatten().map(|entry| entry.path());
         let files = files.filter(|path| path.extension().is_some_and(|extension| extension == "json"));
         let mut all: Vec<RegisteredCluster> =
-            files.filter_map(|path| serde_json::from_slice(&std::fs::read(path).ok()?).ok()).collect();
+            files.filter_map(|path| parse_upgraded(&std::fs::read(path).ok()?, upgrade_registration).ok()).collect();
         all.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(all)
     }

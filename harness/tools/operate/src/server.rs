@@ -152,10 +152,10 @@ impl ControlServer {
                 if self.scenario.target.administration().membership {
                     check_membership(&fault, &self.command(ControlRequest::Status).await?)?;
                 }
-                let lasts = fault.kind().is_admin().then_some(duration);
+                let requested = fault.kind().is_admin().then_some(duration);
                 let injected =
                     self.command(|answer| ControlRequest::Inject { fault, duration, reply: answer }).await??;
-                self.record(&ManualAction::Fault { number: injected.number, fault: text, lasts })?;
+                self.record(&ManualAction::Fault { number: injected.number, fault: text, duration: requested })?;
                 json!(injected)
             }
             ClusterRequest::Heal { faults } => {

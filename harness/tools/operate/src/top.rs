@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use crossterm::style::{ContentStyle, Stylize};
-use duress_core::history::fault_names::standard_description;
 use duress_engine::Failure;
 use duress_fault::{Effect, Host, Kind};
 use duress_real_run::{FaultEvidence, LiveNodeStatus, RunStatus};
@@ -133,7 +132,7 @@ impl Screen {
         match key {
             KeyCode::Up => self.node = self.node.saturating_sub(1),
             KeyCode::Down => self.node = (self.node + 1).min(usize::from(self.target.nodes()).saturating_sub(1)),
-            KeyCode::Char('c') => self.inject(Kind::Crash),
+            KeyCode::Char('c') => self.inject(Kind::Kill),
             KeyCode::Char('z') => self.inject(Kind::Pause),
             KeyCode::Char('p') => self.inject(Kind::Partition),
             KeyCode::Char('j') => self.inject(Kind::ClockJump),
@@ -144,7 +143,7 @@ impl Screen {
                         0 => "no fault to heal".into(),
                         _ => reply
                             .iter()
-                            .map(|fault| format!("healed {}: {}", fault.number, standard_description(&fault.what)))
+                            .map(|fault| format!("healed {}: {}", fault.number, fault.what))
                             .collect::<Vec<_>>()
                             .join("; "),
                     }
@@ -176,7 +175,7 @@ impl Screen {
         let fault = on_node(effect, &node.name, &others);
         let duration = if self.target.needs_duration(&fault) { FAULT_DURATION } else { Duration::ZERO };
         let (kind, fault) = (fault.kind(), to_inline_yaml(&encode(&fault)));
-        self.message = format!("injecting {} on {} …", kind.standard_name(), node.name);
+        self.message = format!("injecting {} on {} …", kind.name(), node.name);
         self.request(ClusterRequest::Inject { fault, duration }, |reply: FaultEvidence| {
             format!("{} {}: {}", reply.number, if reply.proven { "verified" } else { "NOT VERIFIED" }, reply.what)
         });
@@ -213,7 +212,7 @@ impl Screen {
 
         let mut middle = vec![String::new()];
         middle.extend(self.charts(width));
-        let describe = |number, description| format!("fault {number}: {}", standard_description(description));
+        let describe = |number, description| format!("fault {number}: {description}");
         middle.extend(status.faults.iter().map(|fault| describe(fault.number, &fault.what)));
         middle.extend(status.faults.is_empty().then(|| "no active faults".into()));
         let mut message = textwrap::wrap(&self.message, width.max(1));

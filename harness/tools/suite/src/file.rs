@@ -144,7 +144,7 @@ impl Entry {
     pub(crate) fn resolve(&self, engine: &Engine) -> Result<Scenario, Failure> {
         let invalid = |message: String| Failure::Usage(format!("{}: {message}", self.name));
         let seed = self.seed.map(|seed| seed.to_string());
-        let options = Options { time: self.time.clone(), seed, set: self.set.clone(), ..Options::default() };
+        let options = Options { duration: self.time.clone(), seed, set: self.set.clone(), ..Options::default() };
         let mut scenario = self.read_scenario(engine, &options).map_err(|e| invalid(e.to_string()))?;
         match self.expect {
             Expect::Valid => scenario.limits.known_findings.extend(self.known_findings.iter().cloned()),

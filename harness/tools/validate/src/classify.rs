@@ -69,7 +69,8 @@ pub fn experiments(
         scenario::load(engine, file, &Options { seed: Some(seed.clone()), set, concurrency, rate, ..options.clone() })
     };
     let (from, to) = (PARTITION_SPAN.0.as_secs(), PARTITION_SPAN.1.as_secs());
-    let cut = format!("faults=[{{at: {from}s, lasts: {}s, partition: {{grudge: halves, clients: split}}}}]", to - from);
+    let cut =
+        format!("faults=[{{at: {from}s, duration: {}s, partition: {{grudge: halves, clients: split}}}}]", to - from);
     let split = with(&["clients=4", &format!("time={}s", to + 1), &cut])?;
     if !real {
         assemble::require_simulatable(engine, &split)?;
@@ -79,7 +80,7 @@ pub fn experiments(
     let faults = if real && hosts.len() > 1 {
         let pairs = hosts.iter().enumerate().flat_map(|(at, a)| hosts[..at].iter().map(move |b| format!("[{a}, {b}]")));
         let (links, by) = (pairs.collect::<Vec<_>>().join(", "), SLOW_LINK_LATENCY.as_millis());
-        format!("faults=[{{at: 0s, lasts: 6s, delay: {{links: [{links}], by: {by}ms}}}}]")
+        format!("faults=[{{at: 0s, duration: 6s, delay: {{links: [{links}], by: {by}ms}}}}]")
     } else {
         "faults=none".into()
     };

@@ -53,11 +53,11 @@ impl RunMetrics {
             latencies.sort_unstable();
             latencies.get(latencies.len() / 2).map_or(0.0, |ns| *ns as f64 / 1e6)
         };
-        let stats = Stats { min_ok: 0 }.judge(run, &Settings::default());
+        let stats = Stats { min_ok: 0 }.check(run, &Settings::default());
         RunMetrics {
             read_ms: median(true),
             write_ms: median(false),
-            outage_ms: stats.figures.get("longest_outage_ms").copied().unwrap_or_default(),
+            outage_ms: stats.metrics.get("longest_outage_ms").copied().unwrap_or_default(),
             messages: 0.0,
         }
     }

@@ -121,7 +121,7 @@ pub(crate) fn measure(
 }
 
 pub(crate) fn sample_run(run: &Run<'_>) -> LevelSample {
-    let stats = Stats { min_ok: 0 }.judge(run, &Settings::default());
+    let stats = Stats { min_ok: 0 }.check(run, &Settings::default());
     let succeeded = || run.operations.iter().filter(|o| o.outcome == Outcome::Ok && !o.op.is_probe());
     let mut ends: Vec<u64> = run
         .operations
@@ -133,7 +133,7 @@ pub(crate) fn sample_run(run: &Run<'_>) -> LevelSample {
     ends.sort_unstable();
     let next = |heal: u64| ends.get(ends.partition_point(|end| *end < heal)).map(|end| end - heal);
     LevelSample {
-        availability: stats.figures.get("availability").copied(),
+        availability: stats.metrics.get("availability").copied(),
         latencies: succeeded().filter_map(|o| Some(o.completed_at()?.0 - o.invoked_at().0)).collect(),
         recoveries: run.faults.iter().filter_map(|fault| fault.end).map(|heal| next(heal.0)).collect(),
     }

@@ -109,7 +109,7 @@ impl HistoryFollower {
                 }] += 1;
             }
             EventKind::Fault(fault) if fault.stage == Stage::Start => {
-                drop(self.faults.insert(fault.fault, duress_fault::standard_description(&fault.what)))
+                drop(self.faults.insert(fault.fault, fault.what.clone()))
             }
             EventKind::Fault(fault) => drop(self.faults.remove(&fault.fault)),
             EventKind::Phase { phase } => self.phase = Some(phase),

@@ -86,7 +86,7 @@ pub(crate) fn search_form(engine: &Engine, search: &RunQuery, by_outcome: bool) 
             input type="search" name="q" value=(search.q) placeholder="Search scenarios" aria-label="Search" autofocus;
             @if by_outcome { (choice("outcome", &search.outcome, OUTCOMES.into_iter())) }
             (choice("target", &search.target, targets))
-            (choice("fault", Kind::standardize(&search.fault), Kind::ALL.iter().map(|(kind, _)| kind.standard_name())))
+            (choice("fault", search.fault.as_str(), Kind::ALL.iter().map(|(kind, _)| kind.name())))
             @for (name, day) in [("from", &search.from), ("to", &search.to)] {
                 " " label { (name) " " input type="date" name=(name) value=(day); }
             }

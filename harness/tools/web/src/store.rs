@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use duress_checker_api::{Class, Verdict};
+use duress_core::migration::names;
 use duress_engine::{files, run_dir, versioned};
-use duress_fault::Kind;
 use duress_report::ci::outcome_name;
 use rayon::prelude::*;
 use serde::Deserialize;
@@ -56,10 +56,9 @@ impl RunQuery {
     }
 }
 
-/// Whether `text` contains the fault kind `name`, in any spelling, as a whole word.
+/// Whether `text` contains the fault kind `name` as a whole word, under its current or its old name.
 fn names_fault(text: &str, name: &str) -> bool {
-    text.split(|c: char| !c.is_alphanumeric() && c != '-')
-        .any(|word| Kind::standardize(word) == Kind::standardize(name))
+    text.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| names::current(word) == name)
 }
 
 /// A run in the store.

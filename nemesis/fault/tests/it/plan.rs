@@ -27,7 +27,7 @@ proptest! {
         }
         let kinds: BTreeSet<Kind> = schedule.faults().iter().map(|timed| timed.fault.kind()).collect();
         prop_assert_eq!(kinds.len(), 3, "every kind appears");
-        prop_assert!(schedule.faults().iter().all(|timed| !timed.lasts.is_zero() && !timed.at.is_zero()));
+        prop_assert!(schedule.faults().iter().all(|timed| !timed.duration.is_zero() && !timed.at.is_zero()));
     }
 
     #[test]
@@ -79,15 +79,15 @@ proptest! {
 
     #[test]
     fn kinds_are_used_by_their_weights(seed in any::<u64>(), partitions in 1usize..5, crashes in 1usize..5) {
-        let kinds = [vec![Kind::Partition; partitions], vec![Kind::Crash; crashes]].concat();
+        let kinds = [vec![Kind::Partition; partitions], vec![Kind::Kill; crashes]].concat();
         let plan = Plan { kinds, ..Plan::default() };
         let rounds = 6;
         let schedule = plan.schedule(Seed(seed), plan.interval * ((partitions + crashes) * rounds) as u32);
         let count = |kind| schedule.faults().iter().filter(|timed| timed.fault.kind() == kind).count();
-        prop_assert_eq!((count(Kind::Partition), count(Kind::Crash)), (partitions * rounds, crashes * rounds));
+        prop_assert_eq!((count(Kind::Partition), count(Kind::Kill)), (partitions * rounds, crashes * rounds));
         // Within a kind, choices still take turns.
-        let used = plan.crash.iter().map(|selector| {
-            schedule.faults().iter().filter(|timed| timed.fault.kind() == Kind::Crash).filter(|timed| timed.fault.selector() == Some(selector)).count()
+        let used = plan.kill.iter().map(|selector| {
+            schedule.faults().iter().filter(|timed| timed.fault.kind() == Kind::Kill).filter(|timed| timed.fault.selector() == Some(selector)).count()
         });
         let used: Vec<usize> = used.collect();
         prop_assert!(used.iter().max().unwrap() - used.iter().min().unwrap() <= 1, "{:?}", used);
@@ -109,18 +109,18 @@ fn faults_of_a_plan_can_overlap() {
 fn keep_majority_removes_unsafe_choices() {
     let plan = Plan { keep_majority: true, ..Plan::default() };
     let five = plan.clone().fit(5, true);
-    assert!(five.grudges.contains(&Grudge::Halves) && five.grudges.contains(&Grudge::PrimaryAlone));
+    assert!(five.grudges.contains(&Grudge::Halves) && five.grudges.contains(&Grudge::LeaderAlone));
     assert!(!five.grudges.contains(&Grudge::MajoritiesRing) && !five.grudges.contains(&Grudge::RandomAsymmetric));
-    assert_eq!(five.crash, [Selector::One, Selector::Minority, Selector::Primary]);
+    assert_eq!(five.kill, [Selector::One, Selector::Minority, Selector::Leader]);
     assert!(!plan.clone().fit(4, true).grudges.contains(&Grudge::Halves));
-    assert_eq!(plan.fit(2, true).crash, []);
+    assert_eq!(plan.fit(2, true).kill, []);
 }
 
 #[test]
 fn a_plan_is_fitted_to_its_cluster() {
     let fitted = Plan::default().fit(2, false);
-    assert!(!fitted.grudges.contains(&Grudge::Bridge) && !fitted.grudges.contains(&Grudge::PrimaryAlone));
-    assert!(fitted.crash.iter().chain(&fitted.pause).all(|selector| !selector.needs_primary()));
+    assert!(!fitted.grudges.contains(&Grudge::Bridge) && !fitted.grudges.contains(&Grudge::LeaderAlone));
+    assert!(fitted.kill.iter().chain(&fitted.pause).all(|selector| !selector.needs_leader()));
     let alone = Plan::default().fit(1, true).schedule(Seed(1), Duration::from_secs(30));
     assert!(alone.faults().iter().all(|timed| timed.fault.grudge().is_none_or(|g| *g == Grudge::ClientFromNode)));
 }

@@ -70,8 +70,8 @@ proptest! {
             Grudge::MajorityMinority,
             Grudge::BareMajority,
             Grudge::IsolateOne,
-            Grudge::PrimaryAlone,
-            Grudge::PrimaryMinority,
+            Grudge::LeaderAlone,
+            Grudge::LeaderMinority,
             Grudge::SingleLink,
         ] {
             let resolved = cut(grudge, &view, seed, 1);
@@ -116,7 +116,7 @@ proptest! {
     #[test]
     fn primary_minority_is_maximal(nodes in 3usize..=9, seed in any::<u64>()) {
         let view = view(nodes, 0);
-        let resolved = cut(Grudge::PrimaryMinority, &view, seed, 1);
+        let resolved = cut(Grudge::LeaderMinority, &view, seed, 1);
         prop_assert_eq!(sees(&view, &resolved, &view.primaries[0]).len(), (nodes - 1) / 2);
         let resolved = cut(Grudge::BareMajority, &view, seed, 1);
         let widest = view.nodes.iter().map(|node| sees(&view, &resolved, node).len()).max().unwrap();
@@ -148,15 +148,15 @@ proptest! {
             (Selector::Minority, (nodes - 1) / 2),
             (Selector::Majority, nodes / 2 + 1),
             (Selector::All, nodes),
-            (Selector::Primary, 1),
-            (Selector::Backups, nodes - 1),
-            (Selector::PrimaryAndBackup, 2),
+            (Selector::Leader, 1),
+            (Selector::Followers, nodes - 1),
+            (Selector::LeaderAndFollower, 2),
             (Selector::Client, 1),
         ] {
             if nodes < selector.min_nodes() {
                 continue;
             }
-            let resolved = Fault::crash(selector.clone()).resolve(&view, Seed(seed), key).unwrap();
+            let resolved = Fault::kill(selector.clone()).resolve(&view, Seed(seed), key).unwrap();
             prop_assert_eq!(resolved.hosts.iter().collect::<BTreeSet<_>>().len(), count, "{:?}", selector);
             prop_assert!(resolved.links.is_empty());
         }
@@ -180,9 +180,9 @@ fn skips_hosts_that_are_down() {
         let resolved = Fault::pause(Selector::Majority).resolve(&view, Seed(1), key).unwrap();
         assert_eq!(resolved.hosts, ["n3"]);
     }
-    assert_eq!(Fault::crash(Selector::Primary).resolve(&view, Seed(1), 1), Err(Unresolvable::NoPrimary));
+    assert_eq!(Fault::kill(Selector::Leader).resolve(&view, Seed(1), 1), Err(Unresolvable::NoPrimary));
     view.down.insert("n3".into());
-    assert_eq!(Fault::crash(Selector::One).resolve(&view, Seed(1), 1), Err(Unresolvable::AllDown));
+    assert_eq!(Fault::kill(Selector::One).resolve(&view, Seed(1), 1), Err(Unresolvable::AllDown));
 }
 
 #[test]
@@ -194,12 +194,12 @@ fn rejects_unresolvable_faults() {
     assert_eq!(refused(Fault::pause(Selector::Holder), &small), Unresolvable::NoHolder);
     assert_eq!(refused(Fault::pause(Selector::Client), &small), Unresolvable::NoClients);
     let stranger = Selector::Names(vec!["n1".into(), "n7".into()]);
-    assert_eq!(refused(Fault::crash(stranger), &small), Unresolvable::UnknownHost("n7".into()));
+    assert_eq!(refused(Fault::kill(stranger), &small), Unresolvable::UnknownHost("n7".into()));
     small.primaries.clear();
-    let waits = refused(Grudge::PrimaryAlone.into(), &small);
+    let waits = refused(Grudge::LeaderAlone.into(), &small);
     assert_eq!(waits, Unresolvable::NoPrimary);
     assert!(waits.is_transient());
-    assert_eq!(refused(Fault::pause(Selector::Backup), &small), Unresolvable::NoPrimary);
+    assert_eq!(refused(Fault::pause(Selector::Follower), &small), Unresolvable::NoPrimary);
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn resolves_or_rejects_at_every_cluster_size() {
 #[test]
 fn one_way_cuts_only_outgoing_links() {
     let view = view(3, 2);
-    let alone = cut(Grudge::OneWay(Grudge::PrimaryAlone.into()), &view, 1, 1);
+    let alone = cut(Grudge::OneWay(Grudge::LeaderAlone.into()), &view, 1, 1);
     assert_eq!(alone.description, "partition: n1 -> n2 n3 (primary-alone, one way)");
     assert_eq!(alone.links, [("n1".into(), "n2".into()), ("n1".into(), "n3".into())].into());
     for (grudge, _) in Grudge::ALL.iter().filter(|(grudge, _)| grudge.has_directions()) {
@@ -261,17 +261,17 @@ fn role_links_use_current_roles() {
     let mut view = view(5, 2);
     let between = |from, to, one_way| Grudge::Between { groups: vec![(from, to)], one_way };
     view.primaries = vec!["n4".into()];
-    let deaf = cut(between(Selector::All, Selector::Primary, true), &view, 1, 1);
+    let deaf = cut(between(Selector::All, Selector::Leader, true), &view, 1, 1);
     assert_eq!(deaf.description, "partition: n1 -> n4, n2 -> n4, n3 -> n4, n5 -> n4 (links)");
-    let both = cut(between(Selector::Primary, Selector::Backups, false), &view, 1, 1);
+    let both = cut(between(Selector::Leader, Selector::Followers, false), &view, 1, 1);
     assert_eq!(both.links.len(), 8);
-    let client = cut(between(Selector::Names(vec!["c1".into()]), Selector::Primary, true), &view, 1, 1);
+    let client = cut(between(Selector::Names(vec!["c1".into()]), Selector::Leader, true), &view, 1, 1);
     assert_eq!(client.description, "partition: c1 -> n4 (links)");
     // Random picks avoid the other group.
     for key in 0..50 {
         for (from, to, links) in [
             (Selector::One, Selector::One, 1),
-            (Selector::One, Selector::Primary, 1),
+            (Selector::One, Selector::Leader, 1),
             (Selector::Minority, Selector::Majority, 6),
             (Selector::One, Selector::All, 4),
         ] {
@@ -281,7 +281,7 @@ fn role_links_use_current_roles() {
     }
     let leaderless = ClusterView { primaries: vec![], ..view };
     let waits =
-        Fault::from(between(Selector::Primary, Selector::All, true)).resolve(&leaderless, Seed(1), 1).unwrap_err();
+        Fault::from(between(Selector::Leader, Selector::All, true)).resolve(&leaderless, Seed(1), 1).unwrap_err();
     assert!(waits.is_transient());
 }
 
@@ -305,12 +305,11 @@ fn resolves_and_describes_explicit_links() {
 #[test]
 fn descriptions_name_all_hosts() {
     let view = view(3, 2);
-    assert_eq!(cut(Grudge::PrimaryAlone, &view, 1, 1).description, "partition: n1 | n2 n3 (primary-alone)");
-    let split =
-        Fault::Links { grudge: Grudge::PrimaryAlone, clients: Sides::Split, effect: LinkFault::Cut, port: None };
+    assert_eq!(cut(Grudge::LeaderAlone, &view, 1, 1).description, "partition: n1 | n2 n3 (primary-alone)");
+    let split = Fault::Links { grudge: Grudge::LeaderAlone, clients: Sides::Split, effect: LinkFault::Cut, port: None };
     let split = split.resolve(&view, Seed(1), 1).unwrap();
     assert!(split.description.contains('c') && split.links.len() == 4 + 2 * 2 + 2, "{}", split.description);
-    let crash = Fault::crash(Selector::Primary).resolve(&view, Seed(1), 1).unwrap();
+    let crash = Fault::kill(Selector::Leader).resolve(&view, Seed(1), 1).unwrap();
     assert_eq!((crash.description.as_str(), crash.effect), ("crash: n1 (primary)", Effect::Hosts(HostFault::Kill)));
 }
 

@@ -16,7 +16,7 @@ fn watcher(triggers: &[Trigger]) -> TriggerWatcher {
 
 #[test]
 fn existing_role_does_not_fire() {
-    let mut watcher = watcher(&[becomes(Some("n1"), TriggerRole::Primary, 1), becomes(None, TriggerRole::Primary, 1)]);
+    let mut watcher = watcher(&[becomes(Some("n1"), TriggerRole::Leader, 1), becomes(None, TriggerRole::Leader, 1)]);
     assert_eq!(watcher.role("n1", "primary", true, 1), [0_u64; 0], "nothing counts before the main phase");
     watcher.begin();
     assert_eq!(watcher.role("n1", "primary", true, 1), [0_u64; 0]);
@@ -30,7 +30,7 @@ fn existing_role_does_not_fire() {
 
 #[test]
 fn new_term_counts_as_becoming_primary() {
-    let mut watcher = watcher(&[becomes(None, TriggerRole::Primary, 2), becomes(None, TriggerRole::Backup, 2)]);
+    let mut watcher = watcher(&[becomes(None, TriggerRole::Leader, 2), becomes(None, TriggerRole::Follower, 2)]);
     watcher.begin();
     assert_eq!(watcher.role("n1", "leader", true, 1), [0_u64; 0]);
     assert_eq!(watcher.role("n2", "follower", false, 1), [0_u64; 0]);
@@ -74,7 +74,7 @@ fn faults_wait_for_faults() {
 #[test]
 fn displays_triggers() {
     let describe = |trigger: Trigger| trigger.to_string();
-    assert_eq!(describe(becomes(Some("n2"), TriggerRole::Primary, 1)), "when n2 becomes primary");
+    assert_eq!(describe(becomes(Some("n2"), TriggerRole::Leader, 1)), "when n2 becomes primary");
     assert_eq!(describe(becomes(None, TriggerRole::Down, 2)), "when any node becomes down for the 2nd time");
     assert_eq!(
         describe(becomes(None, TriggerRole::Candidate, 12)),
@@ -92,9 +92,9 @@ fn displays_triggers() {
     }
 }
 
-fn timed(number: u64, at: u64, lasts: u64, when: Option<Trigger>) -> TimedFault {
-    let (at, lasts) = (Duration::from_secs(at), Duration::from_secs(lasts));
-    TimedFault { when, ..TimedFault::new(number, at, lasts, Fault::crash(Selector::One)) }
+fn timed(number: u64, at: u64, duration: u64, when: Option<Trigger>) -> TimedFault {
+    let (at, duration) = (Duration::from_secs(at), Duration::from_secs(duration));
+    TimedFault { when, ..TimedFault::new(number, at, duration, Fault::kill(Selector::One)) }
 }
 
 fn fault_trigger(numbers: &[u64], transition: FaultTransition) -> Option<Trigger> {
@@ -108,7 +108,7 @@ fn computes_earliest_starts() {
         timed(2, 1, 4, fault_trigger(&[1], FaultTransition::Ends)),
         timed(3, 0, 1, fault_trigger(&[1, 2], FaultTransition::Ends)),
         timed(4, 2, 1, fault_trigger(&[3, 1], FaultTransition::Starts)),
-        timed(5, 7, 1, Some(becomes(None, TriggerRole::Primary, 3))),
+        timed(5, 7, 1, Some(becomes(None, TriggerRole::Leader, 3))),
         timed(6, 0, 1, fault_trigger(&[7], FaultTransition::Starts)),
         timed(7, 0, 1, fault_trigger(&[6], FaultTransition::Starts)),
     ]);
@@ -129,8 +129,8 @@ fn renumbers_by_position() {
 }
 
 const ROLES: [(&str, bool, TriggerRole); 4] = [
-    ("leader", true, TriggerRole::Primary),
-    ("follower", false, TriggerRole::Backup),
+    ("leader", true, TriggerRole::Leader),
+    ("follower", false, TriggerRole::Follower),
     ("candidate", false, TriggerRole::Candidate),
     ("recovering", false, TriggerRole::Recovering),
 ];

@@ -79,7 +79,7 @@ impl Membership {
     /// Redirects planned damage of one node to an already damaged node, if a further one would leave no intact
     /// majority. Damage persists, so a long plan would otherwise reach every replica.
     pub(super) fn confine_damage(&self, fault: &Fault, members: usize) -> Option<Fault> {
-        let Fault::Admin { selector: Selector::One | Selector::Primary | Selector::Backup, effect } = fault else {
+        let Fault::Admin { selector: Selector::One | Selector::Leader | Selector::Follower, effect } = fault else {
             return None;
         };
         let node = self.damaged.first().filter(|_| effect.kind() == Kind::Damage)?;

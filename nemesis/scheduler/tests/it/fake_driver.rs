@@ -139,12 +139,12 @@ impl FakeDriver {
         self.execute_all(commands);
     }
 
-    pub(crate) fn run(&mut self, lasts: Duration) {
+    pub(crate) fn run(&mut self, duration: Duration) {
         self.begin();
         if !self.quiet {
             (0..40).for_each(|n| self.at(n * 150_000_000, DriverEvent::Random(n)));
         }
-        let end = self.now + lasts.as_nanos() as u64;
+        let end = self.now + duration.as_nanos() as u64;
         self.until(end);
         self.main_over();
         // Let nodes start and stale timers expire.

@@ -23,8 +23,8 @@ fn selector() -> impl Strategy<Value = Selector> {
         Just(Selector::Minority),
         Just(Selector::Majority),
         Just(Selector::All),
-        Just(Selector::Primary),
-        Just(Selector::Backup),
+        Just(Selector::Leader),
+        Just(Selector::Follower),
         Just(Selector::Holder),
         Just(Selector::Client),
     ]
@@ -39,7 +39,7 @@ fn fault() -> impl Strategy<Value = Fault> {
         Just(HostFault::CrashLoop { every: Duration::from_millis(100) }),
         Just(HostFault::power_loss(false)),
     ];
-    let links = prop_oneof![Just(Grudge::Halves), Just(Grudge::PrimaryAlone), Just(Grudge::SingleLink)];
+    let links = prop_oneof![Just(Grudge::Halves), Just(Grudge::LeaderAlone), Just(Grudge::SingleLink)];
     prop_oneof![
         (selector(), host_fault)
             .prop_map(|(targets, host_fault)| Fault::Hosts { selector: targets, effect: host_fault }),
@@ -51,7 +51,7 @@ fn trigger() -> impl Strategy<Value = Option<Trigger>> {
     let transition = prop_oneof![Just(FaultTransition::Starts), Just(FaultTransition::Ends)];
     prop_oneof![
         4 => Just(None),
-        1 => (1u32..3).prop_map(|nth| Some(Trigger::Becomes { node: None, role: TriggerRole::Primary, nth })),
+        1 => (1u32..3).prop_map(|nth| Some(Trigger::Becomes { node: None, role: TriggerRole::Leader, nth })),
         1 => (1u64..20).prop_map(|count| Some(Trigger::Operations(count))),
         1 => (proptest::collection::btree_set(1u64..8, 1..3), transition)
             .prop_map(|(numbers, transition)| Some(Trigger::Faults { numbers, transition })),
@@ -61,9 +61,9 @@ fn trigger() -> impl Strategy<Value = Option<Trigger>> {
 fn schedule() -> impl Strategy<Value = Vec<TimedFault>> {
     let one = (fault(), trigger(), 0u64..8000, 1u64..4000);
     proptest::collection::vec(one, 0..8).prop_map(|faults| {
-        let faults = faults.into_iter().zip(1..).map(|((fault, when, at, lasts), number)| {
-            let [at, lasts] = [at, lasts].map(Duration::from_millis);
-            TimedFault { when, ..TimedFault::new(number, at, lasts, fault) }
+        let faults = faults.into_iter().zip(1..).map(|((fault, when, at, duration), number)| {
+            let [at, duration] = [at, duration].map(Duration::from_millis);
+            TimedFault { when, ..TimedFault::new(number, at, duration, fault) }
         });
         faults.collect()
     })
@@ -189,7 +189,7 @@ proptest! {
 #[test]
 fn fault_without_target_is_abandoned_after_timeout() {
     let fault =
-        TimedFault::new(1, Duration::from_millis(100), Duration::from_millis(50), Fault::crash(Selector::Holder));
+        TimedFault::new(1, Duration::from_millis(100), Duration::from_millis(50), Fault::kill(Selector::Holder));
     // The fault is due at 100 ms and waits three seconds, or until its last retry if the main phase ends sooner.
     for (main, given_up) in [(5, 3_100_000_000), (1, 995_000_000)] {
         let mut driver = FakeDriver::quiet(vec![fault.clone()], 1);
@@ -218,10 +218,10 @@ fn planned_fault_retargets_without_leader_if_plan_allows() {
     };
     let pauses = |pause| Plan { kinds: vec![Kind::Pause], pause, ..Plan::default() };
     let cuts = |grudges| Plan { kinds: vec![Kind::Partition], grudges, ..Plan::default() };
-    assert_eq!(verified_stages(pauses(vec![Selector::One, Selector::Primary])), 2);
-    assert_eq!(verified_stages(pauses(vec![Selector::Primary])), 0);
-    assert_eq!(verified_stages(cuts(vec![Grudge::IsolateOne, Grudge::PrimaryAlone])), 2);
-    assert_eq!(verified_stages(cuts(vec![Grudge::PrimaryAlone])), 0);
+    assert_eq!(verified_stages(pauses(vec![Selector::One, Selector::Leader])), 2);
+    assert_eq!(verified_stages(pauses(vec![Selector::Leader])), 0);
+    assert_eq!(verified_stages(cuts(vec![Grudge::IsolateOne, Grudge::LeaderAlone])), 2);
+    assert_eq!(verified_stages(cuts(vec![Grudge::LeaderAlone])), 0);
 }
 
 /// The recorded evidence of the faults that were not injected.
@@ -240,15 +240,14 @@ fn planned_fault_waits_for_candidates_to_heal() {
     let s = Duration::from_secs;
     let run = |leeway, fault, main| {
         let second = TimedFault { leeway, ..TimedFault::new(2, s(2), s(1), fault) };
-        let mut driver =
-            FakeDriver::quiet(vec![TimedFault::new(1, s(1), s(7), Fault::crash(Selector::All)), second], 1);
+        let mut driver = FakeDriver::quiet(vec![TimedFault::new(1, s(1), s(7), Fault::kill(Selector::All)), second], 1);
         driver.run(s(main));
         driver
     };
     let hit = |driver: &FakeDriver| {
         driver.actions.iter().any(|action| matches!(action, DriverAction::Applied { number: 2, .. }))
     };
-    let (pause, crash) = (Fault::pause(Selector::One), Fault::crash(Selector::One));
+    let (pause, crash) = (Fault::pause(Selector::One), Fault::kill(Selector::One));
     let given_up = [(2, "pause: not injected: all eligible hosts are already down")];
 
     let waited = run(Leeway::Time, pause.clone(), 10);
@@ -264,7 +263,7 @@ fn planned_fault_waits_for_candidates_to_heal() {
 #[test]
 fn records_faults_that_were_never_attempted() {
     let crash = |number| {
-        TimedFault::new(number, Duration::from_secs(number), Duration::from_secs(1), Fault::crash(Selector::One))
+        TimedFault::new(number, Duration::from_secs(number), Duration::from_secs(1), Fault::kill(Selector::One))
     };
     let mut driver = FakeDriver::quiet(vec![crash(1), crash(3)], 1);
     driver.begin();

@@ -60,33 +60,33 @@ fn selectors_follow_the_membership() {
     let node = |name: &str| Selector::Names(vec![name.into()]);
     let admin = |effect, selector| Fault::Admin { selector, effect };
     let steps = [
-        (1, Fault::crash(Selector::All), "crash: n1 n2 n3 (all)"),
+        (1, Fault::kill(Selector::All), "kill: n1 n2 n3 (all)"),
         (0, admin(AdminFault::AddNode, Selector::One), "add-node: n4 (one)"),
         (0, admin(AdminFault::AddNode, Selector::One), "add-node: not injected: no absent node is left to add"),
         (0, admin(AdminFault::RemoveNode, node("n1")), "remove-node: n1"),
         (1, admin(AdminFault::RemoveNode, node("n2")), "remove-node: n2"),
-        (0, admin(AdminFault::ReplaceNode, Selector::Primary), "replace-node: n2 (primary)"),
-        (1, Fault::crash(node("n1")), "crash: not injected: n1 is not a member"),
+        (0, admin(AdminFault::ReplaceNode, Selector::Leader), "replace-node: n2 (primary)"),
+        (1, Fault::kill(node("n1")), "kill: not injected: n1 is not a member"),
         (0, admin(AdminFault::RemoveNode, Selector::All), "remove-node: not injected: at least one member must remain"),
-        (1, Fault::crash(Selector::All), "crash: n2 n3 n4 (all)"),
+        (1, Fault::kill(Selector::All), "kill: n2 n3 n4 (all)"),
     ];
-    let schedule = (1..)
-        .zip(&steps)
-        .map(|(n, (lasts, fault, _))| TimedFault::new(u64::from(n), SECOND * 5 * n, SECOND * *lasts, fault.clone()));
+    let schedule = (1..).zip(&steps).map(|(n, (duration, fault, _))| {
+        TimedFault::new(u64::from(n), SECOND * 5 * n, SECOND * *duration, fault.clone())
+    });
     let ended = run(schedule.collect()).into_iter().filter(|event| event.stage == Stage::End);
     assert_eq!(ended.map(|event| event.what).collect::<Vec<_>>(), steps.map(|(.., expected)| expected));
 }
 
 #[test]
 fn planned_changes_take_turns_and_spare_a_majority() {
-    let kinds = vec![Kind::AddNode, Kind::RemoveNode, Kind::ReplaceNode, Kind::Wipe, Kind::Crash];
+    let kinds = vec![Kind::AddNode, Kind::RemoveNode, Kind::ReplaceNode, Kind::Wipe, Kind::Kill];
     let plan = Plan {
         kinds,
         interval: SECOND / 10,
         duration: SECOND / 5,
         overlap: 3,
         spare_nodes: 1,
-        crash: vec![Selector::One],
+        kill: vec![Selector::One],
         ..Plan::default()
     };
     for seed in 0..20 {
@@ -120,7 +120,7 @@ fn the_quorum_is_a_majority_of_the_members() {
 fn a_log_line_starts_a_fault_before_the_main_phase() {
     let when =
         Some(Trigger::Logs { node: Some("n2".into()), pattern: LogPattern::new(r"segment \d").unwrap(), nth: 2 });
-    let fault = TimedFault::new(1, Duration::ZERO, SECOND, Fault::crash(Selector::One));
+    let fault = TimedFault::new(1, Duration::ZERO, SECOND, Fault::kill(Selector::One));
     let mut scheduler = scheduler(vec![TimedFault { when, ..fault }]);
     for (node, line) in [(0, "segment 1"), (1, "segment x"), (1, "segment 1")] {
         assert_eq!(scheduler.log_line(node, line, 0), []);

@@ -45,6 +45,6 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
 fn tolerance(options: &Opts) -> Option<Tolerance> {
     let [heartbeat, timeout] = ["heartbeat", "timeout"].map(|name| options.duration(name));
     // An adaptive detector takes each restart for a false suspicion, so it notices later crashes ever more slowly.
-    let crash = (!options.flag("adaptive")).then_some(("crash", timeout * 4));
+    let crash = (!options.flag("adaptive")).then_some(("kill", timeout * 4));
     Some(Tolerance::new(crash.into_iter().chain([("pause", (timeout - heartbeat) / 2)]), timeout))
 }

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_checker_api::{
-    AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, examine_workload, operation, recovery, text,
+    AnomalyKind, Checker, Class, Reads, Report, Run, Settings, check_workload, operation, recovery, text,
 };
 use duress_core::history::{Outcome, Time, Value};
 use duress_invariants::sets::pages;
@@ -175,7 +175,7 @@ impl JobsChecker {
         format!("{}: {} {id}: {}.{}", anomaly.label(), self.noun(), events.join(", "), faults.unwrap_or_default())
     }
 
-    fn report(&self, run: &Run<'_>, queues: &[Queue<'_>]) -> Examination {
+    fn report(&self, run: &Run<'_>, queues: &[Queue<'_>]) -> Report {
         let mut findings = Findings::default();
         queues.iter().for_each(|queue| self.search(run, queue, &mut findings));
         let jobs = queues.iter().flat_map(|queue| queue.jobs.values());
@@ -188,12 +188,10 @@ impl JobsChecker {
             kinds.map(|(anomaly, all)| format!("{} {}", all.len(), anomaly.label())).collect::<Vec<_>>()
         };
         let (violations, allowed, name) = (counted(false), counted(true), self.name());
-        let inconclusive = |summary| Examination::unknown(name, Class::Inconclusive, summary);
+        let inconclusive = |summary| Report::unknown(name, Class::Inconclusive, summary);
         let mut report = match &findings.doubt {
-            _ if !violations.is_empty() => {
-                Examination::invalid(name, format!("Of {all}: {}.", text::list(&violations, 5)))
-            }
-            Some((class, reason)) => Examination::unknown(name, *class, format!("Cannot check {all}: {reason}")),
+            _ if !violations.is_empty() => Report::invalid(name, format!("Of {all}: {}.", text::list(&violations, 5))),
+            Some((class, reason)) => Report::unknown(name, *class, format!("Cannot check {all}: {reason}")),
             None if jobs.clone().all(|job| job.sightings.is_empty()) => {
                 inconclusive(format!("No {} ran.", self.noun()))
             }
@@ -208,7 +206,7 @@ impl JobsChecker {
                 } else {
                     "exactly"
                 };
-                Examination::valid(name, format!("Each of {all} ran {often} once."))
+                Report::valid(name, format!("Each of {all} ran {often} once."))
             }
         };
         for anomaly in Anomaly::ALL {
@@ -225,7 +223,7 @@ impl JobsChecker {
             }
         }
         if !allowed.is_empty() {
-            report.add_caveat(format!("Of {all}: {}, which the guarantee allows.", text::list(&allowed, 5)));
+            report.caveats.push(format!("Of {all}: {}, which the guarantee allows.", text::list(&allowed, 5)));
         }
         report.set_metric("acknowledged", acknowledged as f64);
         if self.is_idempotency {
@@ -252,18 +250,14 @@ impl Checker for JobsChecker {
         Reads::Operations
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
-        let examination = examine_workload(run, |run| match collect(run) {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let examination = check_workload(run, |run| match collect(run) {
             Ok(queues) => self.report(run, &queues.into_values().collect::<Vec<_>>()),
             Err(index) => {
                 let location = operation::location(&run.operations[index]);
-                Examination::unsupported(self.name(), &location, "it is not an `add`, or a read of a list")
+                Report::unsupported(self.name(), &location, "it is not an `add`, or a read of a list")
             }
         });
-        recovery::allow_for_backlog(examination.with_input(self.name()), run.events)
+        recovery::allow_for_backlog(examination, run.events)
     }
 }

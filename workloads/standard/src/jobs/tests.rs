@@ -64,7 +64,7 @@ fn anomalies_follow_their_definitions() {
         let events = history(&outcomes, &pending, &ran);
         let checker = JobsChecker { is_idempotency: false, may_lose, may_repeat, is_ordered };
         let settings = Budget { time: Duration::from_secs(20), memory_bytes: 1 << 30 }.into();
-        let found = checker.examine(&Run::new(&events, false).unwrap(), &settings);
+        let found = checker.check(&Run::new(&events, false).unwrap(), &settings);
         assert_eq!(found.verdict, verdict, "{outcomes:?} {pending:?} {ran:?}: {}", found.summary);
         for (kind, occurs) in expected {
             assert_eq!(found.has(&kind), occurs, "{kind:?} in {outcomes:?} {pending:?} {ran:?}");
@@ -85,7 +85,7 @@ fn one_page_of_the_executions_proves_no_loss() {
         ((0..40).step_by(2).collect(), Verdict::Invalid),
     ] {
         let events = history(&[Outcome::Ok; 40], &[], &ran);
-        assert_eq!(checker.examine(&Run::new(&events, false).unwrap(), &settings).verdict, verdict, "{ran:?}");
+        assert_eq!(checker.check(&Run::new(&events, false).unwrap(), &settings).verdict, verdict, "{ran:?}");
     }
 }
 
@@ -99,6 +99,6 @@ fn a_read_with_further_pages_does_not_rule_out_repeats() {
     events.insert(last_read, Event { time: events[last_read].time, kind });
     for (may_repeat, verdict) in [(true, Verdict::Valid), (false, Verdict::Unknown)] {
         let checker = JobsChecker { is_idempotency: false, may_lose: false, may_repeat, is_ordered: false };
-        assert_eq!(checker.examine(&Run::new(&events, false).unwrap(), &settings).verdict, verdict);
+        assert_eq!(checker.check(&Run::new(&events, false).unwrap(), &settings).verdict, verdict);
     }
 }

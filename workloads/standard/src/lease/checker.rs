@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use duress_checker_api::clock_error::ClockErrors;
-use duress_checker_api::{
-    AnomalyKind, Checker, Class, Examination, Reads, Report, Run, Settings, examine_workload, operation, text,
-};
+use duress_checker_api::{AnomalyKind, Checker, Class, Reads, Report, Run, Settings, check_workload, operation, text};
 use duress_core::history::{Moment, Operation, Outcome, Phase, Time};
 
 use super::{ATTACH, GRANT, LEASE_MS, MAX_LATENESS, NAME, RENEW};
@@ -134,15 +132,15 @@ fn explain(run: &Run<'_>, expiry: &EarlyExpiry) -> Vec<String> {
     [first].into_iter().chain(text::faults(run, from, to)).collect()
 }
 
-fn report(run: &Run<'_>, Findings { leases, extended, reads, early }: Findings) -> Examination {
-    let inconclusive = |summary| Examination::unknown(NAME, Class::Inconclusive, summary);
+fn report(run: &Run<'_>, Findings { leases, extended, reads, early }: Findings) -> Report {
+    let inconclusive = |summary| Report::unknown(NAME, Class::Inconclusive, summary);
     let overdue = overdue_reads(run);
     let mut report = match early.first() {
         // A read of the wrong key, or a time to live in the wrong unit, would look the same.
         _ if reads.1 == 0 => inconclusive("No read found the key of a lease. Check the client's `grant` and `read`."),
         Some(first) => {
             let summary = format!("{} of {} expired early.", early.len(), text::count(leases, "lease"));
-            let mut report = Examination::invalid(NAME, summary).with_kind(AnomalyKind::named("early_expiry"));
+            let mut report = Report::invalid(NAME, summary).with_kind(AnomalyKind::named("early_expiry"));
             report.core = first.operations.into();
             report.explanation = explain(run, first);
             report
@@ -157,7 +155,7 @@ fn report(run: &Run<'_>, Findings { leases, extended, reads, early }: Findings) 
                 text::count(overdue.len(), "key"),
                 text::span(MAX_LATENESS)
             );
-            let mut report = Examination::invalid(NAME, summary).with_kind(AnomalyKind::named("no_expiry"));
+            let mut report = Report::invalid(NAME, summary).with_kind(AnomalyKind::named("no_expiry"));
             report.core = vec![overdue[0]];
             report
         }
@@ -165,7 +163,7 @@ fn report(run: &Run<'_>, Findings { leases, extended, reads, early }: Findings) 
             "No key outlived the grant of its lease, so no renewal was tested. Check the client's `renew`, or raise \
              `duration`.",
         ),
-        None => Examination::valid(NAME, format!("None of {} expired early.", text::count(leases, "lease"))),
+        None => Report::valid(NAME, format!("None of {} expired early.", text::count(leases, "lease"))),
     };
     report.cover("reads within a lease checked", reads.0, reads.0);
     report.set_metric("expired_early", early.len() as f64);
@@ -186,18 +184,14 @@ impl Checker for LeaseChecker {
         Reads::Operations
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
-        let examination = examine_workload(run, |run| match search(&run.operations) {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
+        let examination = check_workload(run, |run| match search(&run.operations) {
             Ok(findings) => report(run, findings),
             Err(index) => {
                 let location = operation::location(&run.operations[index]);
-                Examination::unsupported(NAME, &location, "it has no time, or no `lease-ms`")
+                Report::unsupported(NAME, &location, "it has no time, or no `lease-ms`")
             }
         });
-        examination.with_input(NAME)
+        examination
     }
 }

@@ -96,6 +96,6 @@ fn only_proven_anomalies_are_reported() {
 
 #[test]
 fn coverage_excludes_compacted_events() {
-    let coverage = history("ok 1; ok 2; ok 3; a 1 <7; a 7 3@7").check().coverage();
+    let coverage = history("ok 1; ok 2; ok 3; a 1 <7; a 7 3@7").check().coverage;
     assert_eq!(coverage[0].to_string(), "1 of 3 events checked");
 }

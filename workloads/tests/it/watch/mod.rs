@@ -24,13 +24,13 @@ impl History {
     }
 
     fn check(&self) -> Report {
-        WatchChecker.judge(&Run::new(&self.0, false).unwrap(), &Settings::default())
+        WatchChecker.check(&Run::new(&self.0, false).unwrap(), &Settings::default())
     }
 }
 
 /// The names of the reported anomalies, or else the verdict.
 fn conclusion(report: &Report) -> String {
     let names = ["unexpected", "duplicated", "conflicting", "reordered", "lost"];
-    let found: Vec<_> = names.into_iter().filter(|name| report.figures.contains_key(*name)).collect();
+    let found: Vec<_> = names.into_iter().filter(|name| report.metrics.contains_key(*name)).collect();
     if report.core.is_empty() { report.verdict.to_string() } else { found.join(" ") }
 }

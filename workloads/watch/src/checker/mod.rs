@@ -10,9 +10,7 @@ mod order;
 mod revisions;
 
 use duress_checker_api::unclear::{Property, check_supported};
-use duress_checker_api::{
-    AnomalyKind, Checker, Class, Deadline, Examination, Limit, Reads, Report, Run, Settings, operation, text,
-};
+use duress_checker_api::{AnomalyKind, Checker, Class, Deadline, Limit, Reads, Report, Run, Settings, operation, text};
 use duress_core::history::Phase;
 
 use self::feed::{Feed, NEVER};
@@ -33,26 +31,19 @@ impl Checker for WatchChecker {
         "subscribers receive every change once, in order: write, watch -> events"
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, settings: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, settings: &Settings) -> Report {
         let deadline = Deadline::after(settings.budget.time);
         check_supported(run, settings, Property::Convergence, &|run, _| match feed::feeds(&run.operations) {
-            Err((index, reason)) => {
-                Examination::unsupported(NAME, &operation::location(&run.operations[index]), reason)
-            }
+            Err((index, reason)) => Report::unsupported(NAME, &operation::location(&run.operations[index]), reason),
             Ok(feeds) => match search(run, &feeds, deadline) {
                 Some(findings) => report(&feeds, &findings),
-                None => Examination::budget_exhausted(NAME, [Limit::Time], "some subscribers were not checked"),
+                None => Report::budget_exhausted(NAME, [Limit::Time], "some subscribers were not checked"),
             },
         })
-        .with_input(self.name())
     }
 }
 
@@ -80,7 +71,7 @@ fn search(run: &Run<'_>, feeds: &[Feed<'_>], deadline: Deadline) -> Option<Findi
     Some(findings)
 }
 
-fn report(feeds: &[Feed<'_>], findings: &Findings) -> Examination {
+fn report(feeds: &[Feed<'_>], findings: &Findings) -> Report {
     let &Findings { ref anomalies, delivered, markers, skipped, pending } = findings;
     let subscribers = text::count(feeds.iter().map(|feed| feed.subscriptions.len()).sum(), "subscriber");
     let compactions: usize = feeds.iter().map(|feed| feed.compactions).sum();
@@ -89,12 +80,12 @@ fn report(feeds: &[Feed<'_>], findings: &Findings) -> Examination {
         // If no event matches a write, the client probably decodes them wrongly.
         _ if delivered == 0 => {
             let summary = "No subscriber received a written value. Check the client's `watch` operation.";
-            Examination::unknown(NAME, Class::Inconclusive, summary)
+            Report::unknown(NAME, Class::Inconclusive, summary)
         }
         Some(first) => {
             let counts = anomalies.iter().map(|(kind, found)| format!("{} {}", events(found.count), kind.name()));
             let counts = counts.collect::<Vec<_>>().join(", ");
-            let mut report = Examination::invalid(NAME, format!("{counts}; {delivered} delivered to {subscribers}."));
+            let mut report = Report::invalid(NAME, format!("{counts}; {delivered} delivered to {subscribers}."));
             report.core.clone_from(&first.operations);
             report.core.sort();
             report.core.dedup();
@@ -102,14 +93,12 @@ fn report(feeds: &[Feed<'_>], findings: &Findings) -> Examination {
         }
         None if pending > 0 => {
             let summary = format!("Subscribers did not catch up: {} may be late or lost.", events(pending));
-            Examination::unknown(NAME, Class::Unavailable, summary)
+            Report::unknown(NAME, Class::Unavailable, summary)
         }
         None if markers == delivered => {
-            Examination::unknown(NAME, Class::Inconclusive, "No subscriber received a change of the main phase.")
+            Report::unknown(NAME, Class::Inconclusive, "No subscriber received a change of the main phase.")
         }
-        None => {
-            Examination::valid(NAME, format!("{subscribers} received {}, each once and in order.", events(delivered)))
-        }
+        None => Report::valid(NAME, format!("{subscribers} received {}, each once and in order.", events(delivered))),
     };
     for (kind, found) in anomalies {
         report.explanation.push(found.example.clone());

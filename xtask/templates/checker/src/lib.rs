@@ -22,7 +22,7 @@ impl Checker for TemplateChecker {
         "registers: every value read was written: read, write v, cas [from to]"
     }
 
-    fn judge(&self, run: &Run<'_>, _settings: &Settings) -> Report {
+    fn check(&self, run: &Run<'_>, _settings: &Settings) -> Report {
         // All invoked writes, whatever their outcome.
         let mut written: BTreeSet<(Option<&Value>, &Value)> = BTreeSet::new();
         let mut reads = 0;

@@ -24,7 +24,7 @@ fn verdict(returned: i64) -> Verdict {
         }));
     }
     let events: Vec<Event> = events.into_iter().map(|kind| Event { time: Time(0), kind }).collect();
-    CHECKERS[0].judge(&Run::new(&events, false).unwrap(), &Settings::default()).verdict
+    CHECKERS[0].check(&Run::new(&events, false).unwrap(), &Settings::default()).verdict
 }
 
 #[test]

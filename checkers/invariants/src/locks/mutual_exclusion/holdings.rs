@@ -42,7 +42,7 @@ impl LeaseHold {
     /// The hold as a timeline bar.
     pub(super) fn bar(&self, run: &Run<'_>) -> Bar {
         let label = format!("{}, token {}, {}", self.lock, self.token, self.describe_end());
-        Bar { who: text::invoker(&run.operations[self.by]), what: label, from: self.from, to: self.to }
+        Bar { holder: text::invoker(&run.operations[self.by]), what: label, from: self.from, to: self.to }
     }
 
     pub(super) fn describe(&self, run: &Run<'_>) -> String {

@@ -30,7 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use duress_checker_api::clock_error::ClockErrors;
-use duress_checker_api::{AnomalyKind, Checker, Class, Examination, LockOp, Reads, Report, Run, Settings, text};
+use duress_checker_api::{AnomalyKind, Checker, Class, LockOp, Reads, Report, Run, Settings, text};
 use duress_core::history::{Function, Outcome, Value};
 use duress_core::plugin::{Opt, Opts};
 use smol_str::SmolStr;
@@ -74,15 +74,11 @@ impl Checker for MutualExclusion {
         Some(Box::new(MutualExclusion { fencing: options.flag(FENCING.name), regrants: false }))
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, run: &Run<'_>, _: &Settings) -> Examination {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         let locks = locks(run);
         let mut overlaps = Vec::new();
         let mut tokens = Vec::new();
@@ -132,25 +128,25 @@ impl Checker for MutualExclusion {
             violations.extend(summary.map(|summary| (AnomalyKind::named(kind), summary.clone())));
         }
         let mut report = if let Some((_, first)) = violations.first() {
-            Examination::invalid(self.name(), first.clone()).with_kinds(violations)
+            Report::invalid(self.name(), first.clone()).with_kinds(violations)
         } else if self.fencing && lacks_tokens {
             let summary = "`acquire` returns no fencing token; set `workload.fencing: false`.";
-            Examination::unknown(self.name(), Class::Inconclusive, summary)
+            Report::unknown(self.name(), Class::Inconclusive, summary)
         } else if let Some(first) = unsupported.first() {
-            Examination::unknown(
+            Report::unknown(
                 self.name(),
                 Class::Inconclusive,
                 text::unsupported("locks with leases", unsupported.len(), first),
             )
         } else if grants == 0 {
             let class = if requested { Class::Unavailable } else { Class::Inconclusive };
-            Examination::unknown(self.name(), class, "Nothing to check: no lock was ever granted.")
+            Report::unknown(self.name(), class, "Nothing to check: no lock was ever granted.")
         } else if overlaps.is_empty() {
             let (grants, locks) = (text::count(grants, "grant"), text::count(locks.len(), "lock"));
-            Examination::valid(self.name(), format!("Mutual exclusion held for {grants} of {locks}."))
+            Report::valid(self.name(), format!("Mutual exclusion held for {grants} of {locks}."))
         } else {
             let overlaps = text::count(overlaps.len(), "time");
-            Examination::valid(
+            Report::valid(
                 self.name(),
                 format!("Lock holders overlapped {overlaps}, but fencing tokens protected the resource."),
             )
@@ -190,7 +186,7 @@ impl Checker for MutualExclusion {
         report.set_metric("locks_asked_for_in_vain", ungranted.len() as f64);
         report.set_metric("token_violations", (tokens.len() + late.len()) as f64);
         report.set_metric("fenced", run.operations.iter().filter(|o| o.error_name() == Some("fenced")).count() as f64);
-        report.with_input(self.name())
+        report
     }
 }
 

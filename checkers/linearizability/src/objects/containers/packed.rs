@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use duress_checker_api::packed::{self, examine_part};
-use duress_checker_api::{Examination, Settings, Verdict, coverage, text};
+use duress_checker_api::packed::{self, check_part};
+use duress_checker_api::{Report, Settings, Verdict, coverage, text};
 use duress_core::history::Outcome;
 use duress_core::history::packed::{CompactHistory, Row};
 use duress_core::history::transactions::NIL;
@@ -21,7 +21,7 @@ use crate::search::entry::MonitorVerdict;
 
 /// Examines a history against the model `name` without expanding it. `None` if the model, the history or the settings
 /// need the ordinary checker.
-pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Examination> {
+pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings) -> Option<Report> {
     let table = packed::table(history, settings)?;
     let disciplines = [Discipline::Queue, Discipline::Stack, Discipline::Priority, Discipline::Bag];
     let model = disciplines.into_iter().map(Containers).find(|model| model.name() == name)?;
@@ -32,12 +32,7 @@ pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings)
     linearizable(&model, history, table.rows(), settings)
 }
 
-fn linearizable(
-    model: &Containers,
-    history: &CompactHistory,
-    rows: &[Row],
-    settings: &Settings,
-) -> Option<Examination> {
+fn linearizable(model: &Containers, history: &CompactHistory, rows: &[Row], settings: &Settings) -> Option<Report> {
     let counts = history.counts();
     // The ordinary checker explains why a history without results proves nothing.
     rows.iter().find(|row| row.outcome == Outcome::Ok && row.verb.returns_value()).filter(|_| counts.ok > 1)?;
@@ -46,7 +41,7 @@ fn linearizable(
     let name = model.name();
     let mut report = match monitor::check_calls(model.0, rows.len(), calls)? {
         MonitorVerdict::Linearizable => {
-            Examination::valid(name, format!("{} are linearizable.", text::count(counts.ok, "operation")))
+            Report::valid(name, format!("{} are linearizable.", text::count(counts.ok, "operation")))
         }
         MonitorVerdict::Contradiction { mut calls, .. } => {
             // The explanation mentions failed insertions of the elements.
@@ -55,7 +50,7 @@ fn linearizable(
                 (0..rows.len()).filter(|at| rows[*at].outcome == Outcome::Fail && values.contains(&rows[*at].value)),
             );
             calls.sort_unstable();
-            Some(examine_part(&Linearizable(*model), history, calls, settings))
+            Some(check_part(&Linearizable(*model), history, calls, settings))
                 .filter(|report| report.verdict == Verdict::Invalid)?
         }
     };

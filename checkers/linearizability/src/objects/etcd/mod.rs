@@ -10,7 +10,7 @@ mod wire;
 use std::sync::Arc;
 
 use duress_checker_api::values::ValueInterner;
-use duress_checker_api::{Checker, Class, Deadline, Examination, Reads, Report, Run, Settings, Verdict, text};
+use duress_checker_api::{Checker, Class, Deadline, Reads, Report, Run, Settings, Verdict, text};
 use duress_core::history::{KnownEffect, Operation, Outcome};
 
 use crate::checker::Linearizable;
@@ -41,17 +41,13 @@ impl Checker for Etcd {
         DESCRIPTION
     }
 
-    fn judge(&self, run: &Run<'_>, settings: &Settings) -> Report {
-        self.examine(run, settings).into_report()
-    }
-
     fn reads(&self) -> Reads {
         Reads::Operations
     }
 
-    fn examine(&self, history: &Run<'_>, settings: &Settings) -> Examination {
+    fn check(&self, history: &Run<'_>, settings: &Settings) -> Report {
         if let Some(summary) = missing_writes(&history.operations) {
-            return Examination::unknown(NAME, Class::Inconclusive, summary).with_input(NAME);
+            return Report::unknown(NAME, Class::Inconclusive, summary);
         }
         let mut report = Linearizable(Etcd).check_run(history, settings);
         match report.verdict {
@@ -59,7 +55,7 @@ impl Checker for Etcd {
             Verdict::Invalid => report.explanation = counterexample(&history.operations, &report.core),
             Verdict::Unknown => {}
         }
-        report.with_input(NAME)
+        report
     }
 }
 

@@ -58,7 +58,7 @@ fn history(exchanges: &[Exchange]) -> Imported {
 }
 
 fn check(exchanges: &[Exchange]) -> Report {
-    Etcd.judge(&Run::imported(&history(exchanges)), &Settings { certify: true, ..Settings::default() })
+    Etcd.check(&Run::imported(&history(exchanges)), &Settings { certify: true, ..Settings::default() })
 }
 
 #[test]

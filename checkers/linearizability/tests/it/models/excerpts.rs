@@ -34,7 +34,7 @@ fn no_part_of_a_valid_history_is_invalid() {
             }
             let part = excerpt_from(&history, 1 + Draws(Seed(seed)).below(&[60], history.entries) as usize);
             let settings = Settings { initial: Initial::Any, ..Settings::default() };
-            let report = checker.judge(&Run::imported(&part), &settings);
+            let report = checker.check(&Run::imported(&part), &settings);
             assert_ne!(report.verdict, Verdict::Invalid, "{model} seed {seed}: {report:#?} {part:#?}");
             valid += u32::from(report.verdict == Verdict::Valid);
             parts += 1;

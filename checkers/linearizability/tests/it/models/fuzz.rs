@@ -25,7 +25,7 @@ fn core(history: &Imported, report: &Report) -> Imported {
 
 pub(crate) fn check_model(model: &str, history: &Imported, certify: bool) -> Report {
     let model = super::named(model).expect("the model exists");
-    model.judge(&Run::imported(history), &Settings { certify, ..Settings::default() })
+    model.check(&Run::imported(history), &Settings { certify, ..Settings::default() })
 }
 
 /// Compares one model with the oracle. Returns the valid and invalid counts for the search, then for the monitors.
@@ -35,7 +35,7 @@ fn compare(model: &str, seeds: std::ops::Range<u64>) -> [u64; 4] {
         let history = tiny::history(model, Seed(seed));
         let expected = oracle::is_linearizable(model, &history, &None);
         let report = check_model(model, &history, seed % 4 == 3);
-        let monitored = report.figures.get("parts_monitored").is_some_and(|n| *n > 0.0);
+        let monitored = report.metrics.get("parts_monitored").is_some_and(|n| *n > 0.0);
         match report.verdict {
             Verdict::Valid => assert!(expected, "{model} seed {seed}: there is no order: {history:#?}"),
             Verdict::Invalid => {

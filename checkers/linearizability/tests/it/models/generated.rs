@@ -171,7 +171,7 @@ fn queue_monitor_handles_timeouts() {
             HistoryRequest { operations: 2_000, keys: 1, values: None, indeterminate: 0.2, ..request(seed, anomaly) };
         let generated = imported("queue", Seed(seed), &request).unwrap();
         let report = check_model("queue", &generated.history, false);
-        assert_eq!(report.figures["parts_monitored"], 1.0, "seed {seed}: {report:#?}");
+        assert_eq!(report.metrics["parts_monitored"], 1.0, "seed {seed}: {report:#?}");
         let wrong = if report.verdict == Verdict::Valid { Label::Invalid } else { Label::Valid };
         assert_ne!(generated.label, wrong, "seed {seed}: {report:#?}");
     }

@@ -16,7 +16,7 @@ fn check(model: &str, lines: &str) -> Report {
     let history = read(text.as_bytes(), &Options::default()).expect("the history parses");
     named(model)
         .expect("the model exists")
-        .judge(&Run::imported(&history), &Settings { certify: true, ..Settings::default() })
+        .check(&Run::imported(&history), &Settings { certify: true, ..Settings::default() })
 }
 
 /// Renders a report as text.
@@ -152,7 +152,7 @@ fn a_budget_that_runs_out_is_unknown() {
         Budget { memory_bytes: 100_000, ..Budget::default() },
     ] {
         let settings = Settings { budget, ..Settings::default() };
-        let report = named("counter").expect("the model exists").judge(&Run::imported(&history), &settings);
+        let report = named("counter").expect("the model exists").check(&Run::imported(&history), &settings);
         assert_eq!((report.verdict, report.class), (Verdict::Unknown, Some(Class::Inconclusive)), "{report:?}");
         assert!(report.summary.contains("valid up to operation 0 of 21"), "{report:?}");
     }

@@ -12,7 +12,7 @@ use crate::support::{duress, finish, printed, share_machine};
 pub(crate) fn scripted(kind: Kind) -> &'static str {
     match kind {
         Kind::Partition => "partition: {links: [[n1, n2]]}",
-        Kind::Crash => "crash: n1",
+        Kind::Kill => "crash: n1",
         Kind::Shutdown => "shutdown: n1",
         Kind::Pause => "pause: n1",
         Kind::Suspend => "suspend: n2",

@@ -38,7 +38,7 @@ impl Test {
     }
 
     fn metric(&self, checker: &str, name: &str) -> f64 {
-        self.report(checker)["figures"][name].as_f64().unwrap_or_else(|| panic!("{name}: {}", self.report(checker)))
+        self.report(checker)["metrics"][name].as_f64().unwrap_or_else(|| panic!("{name}: {}", self.report(checker)))
     }
 
     fn file(&self, path: &str) -> String {

@@ -70,7 +70,7 @@ fn the_loss_of_the_oldest_key_is_found() {
     let run = on_redis("run", &[forget, workload, "time=60s"]);
     run.assert_verdict("linearizable", Verdict::Invalid);
     run.assert_verdict("node-ends", Verdict::Valid);
-    assert_eq!(run.report("read-back").coverage()[0].to_string(), "300 of 300 keys read back");
+    assert_eq!(run.report("read-back").coverage[0].to_string(), "300 of 300 keys read back");
 }
 
 #[requires("userns", "redis-server")]
@@ -114,7 +114,7 @@ fn a_fault_after_the_last_operation_is_still_injected() {
     let output = finish(duress(&args));
     let run = std::fs::read_dir(folder.path()).unwrap().flatten().find(|entry| entry.path().is_dir()).unwrap().path();
     let results: Results = serde_json::from_slice(&std::fs::read(run.join("latest/results.json")).unwrap()).unwrap();
-    assert!(results.reports.iter().any(|report| report.figures.get("faults") == Some(&1.0)), "{output:?}");
+    assert!(results.reports.iter().any(|report| report.metrics.get("faults") == Some(&1.0)), "{output:?}");
 }
 
 #[requires("userns", "redis-server")]

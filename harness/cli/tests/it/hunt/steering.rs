@@ -36,7 +36,7 @@ impl Checker for Histories {
         "keeps every history"
     }
 
-    fn judge(&self, run: &Run<'_>, _: &Settings) -> Report {
+    fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
         self.0.lock().unwrap().push(run.events.to_vec());
         Report::valid(self.name(), "")
     }

@@ -98,7 +98,7 @@ fn workloads_keep_their_metrics() {
             "run --backend sim --workload {workload} --nodes 3 --duration 6s --faults none --seed 1 --no-report --json"
         );
         let output = sample.run(&line).json();
-        let metrics = &report(&output["results"], checker)["figures"];
+        let metrics = &report(&output["results"], checker)["metrics"];
         let missing: Vec<_> = names.iter().filter(|name| !metrics[name].is_number()).collect();
         assert!(missing.is_empty(), "{subject} has lost {missing:?}");
     }

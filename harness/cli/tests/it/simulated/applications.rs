@@ -136,7 +136,7 @@ fn a_request_whose_reply_is_lost_is_repeated() {
     let operations = format!("add: {{request: POST /payments, headers: {{Idempotency-Key: '{{value}}'}}}}, {READ}");
     for (mode, code) in [("", 0), ("forgets", 1)] {
         let results = results(&service(mode, &operations, "kind: idempotency, repeats: 0"), code);
-        assert!(report(&results, "idempotency")["figures"]["resent"].as_f64() > Some(3.0), "{results:#}");
+        assert!(report(&results, "idempotency")["metrics"]["resent"].as_f64() > Some(3.0), "{results:#}");
     }
 }
 

@@ -67,7 +67,7 @@ fn results(persistence: &str, test: &str, verdict: &str) -> Value {
 }
 
 fn has_passed_hold(results: &Value) -> bool {
-    report(results, "commands")["figures"]["held_and_passed"].as_f64() >= Some(1.0)
+    report(results, "commands")["metrics"]["held_and_passed"].as_f64() >= Some(1.0)
 }
 
 #[requires("x86_64", "userns", "ptrace", "redis-server")]

@@ -14,7 +14,7 @@ fn every_link_fault_is_verified() {
     assert_eq!(code, 0, "{run:#}");
     assert_verdict(&run["results"], "set-replicas", "valid");
     assert_verdict(&run["results"], "faults-proven", "valid");
-    assert_eq!(report(&run["results"], "faults-proven")["figures"]["faults"], 13.0);
+    assert_eq!(report(&run["results"], "faults-proven")["metrics"]["faults"], 13.0);
 }
 
 /// Runs `streams.py` on two nodes, and checks that an isolated replay is the same. Returns the supervisor's record.

@@ -84,7 +84,7 @@ fn reads_that_succeed_do_not_hide_writes_that_fail() {
     let here = workspace(FULL);
     here.text(RUN, 2);
     let results = stored_results(&here.latest("case"));
-    assert!(report(&results, "stats")["figures"]["add_longest_outage_ms"].as_f64() > Some(2_000.0), "{results:#}");
+    assert!(report(&results, "stats")["metrics"]["add_longest_outage_ms"].as_f64() > Some(2_000.0), "{results:#}");
     assert!(results["caveats"].to_string().contains("No `add` succeeded for"), "{results:#}");
     let hunt = here.json(HUNT, 1);
     assert_eq!(names(&hunt["findings"]), ["unavailable (updates fail)"]);

@@ -64,7 +64,7 @@ fn compacted_logs_survive_the_default_faults() {
     {
         let results = simulate(system, "target.compact_after=4 duration=12s", 1).check();
         assert_eq!(results.verdict, Verdict::Valid, "{system}: {results:?}");
-        compacting += usize::from(report(&results, "stats").figures.contains_key("measured.log-records.max"));
+        compacting += usize::from(report(&results, "stats").metrics.contains_key("measured.log-records.max"));
     }
     assert!(compacting >= 8, "{compacting}");
 }

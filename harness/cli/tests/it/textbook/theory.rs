@@ -123,7 +123,7 @@ fn measure<const N: usize>(experiment: &Experiment, seed: u64, parts: [&str; N])
     let (system, _, metric, settings, ..) = *experiment;
     let faults = if settings.contains("faults=") { "" } else { "faults=none" };
     let results = simulate(system, &format!("{settings} {faults}"), seed).check();
-    let metrics: BTreeMap<_, _> = results.reports.into_iter().flat_map(|report| report.figures).collect();
+    let metrics: BTreeMap<_, _> = results.reports.into_iter().flat_map(|report| report.metrics).collect();
     let find = |part| metrics.get(metric).or_else(|| metrics.get(&*format!("measured.{metric}.{part}")));
     parts.map(|part| *find(part).unwrap_or_else(|| panic!("{system} did not measure {metric}: {metrics:?}")))
 }

@@ -227,7 +227,7 @@ impl Deployment for RemoteDeployment {
         self.local.is_whole()
     }
 
-    fn mishaps(&self) -> Vec<String> {
+    fn incidents(&self) -> Vec<String> {
         self.connections.all().flat_map(|connection| connection.incidents()).collect()
     }
 

@@ -8,9 +8,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use duress_checker_api::{
-    Budget, Checker, Class, Examination, Initial, Limit, Results, Run, RunView, Settings, Verdict,
-};
+use duress_checker_api::{Budget, Checker, Class, Initial, Limit, Report, Results, Run, RunView, Settings, Verdict};
 use duress_core::history::packed::CompactHistory;
 use duress_core::history::{Format, Imported};
 use duress_detect::{ModelInference, ambiguity};
@@ -66,7 +64,7 @@ pub fn check_detailed(input: Input, options: &Options) -> Result<CheckedHistory,
     doubt::withhold_discarded(&mut checked, &read.history, again.as_ref(), &plan, timer, &check)?;
     doubt::withhold_violations(&mut checked, &read, again, &plan, timer, &check)?;
     let unfinished = match RunView::imported(&read.history) {
-        Some(run) => duress_checker_api::unfinished_view(&run).map(Examination::new),
+        Some(run) => duress_checker_api::unfinished(&run),
         None => unfinished(read.history.sample()),
     };
     checked.extend(unfinished.map(untimed));
@@ -107,7 +105,7 @@ fn check_history(
     models: &[Model],
     settings: &Settings,
     timer: Timer,
-) -> Result<Vec<(Examination, ModelCheck)>, Error> {
+) -> Result<Vec<(Report, ModelCheck)>, Error> {
     match models {
         [] => check_inferred(history, settings, timer).map(|checked| vec![checked]),
         chosen => check_models(chosen, None, history, settings, timer),
@@ -115,26 +113,26 @@ fn check_history(
 }
 
 /// Pairs a report that no model produced with an empty [`ModelCheck`].
-fn untimed(report: Examination) -> (Examination, ModelCheck) {
+fn untimed(report: Report) -> (Report, ModelCheck) {
     let model_check = ModelCheck { model: report.checker.to_string(), guess: None, elapsed: Duration::ZERO };
     (report, model_check)
 }
 
-fn out_of_time(checker: &str, during: &str) -> Examination {
+fn out_of_time(checker: &str, during: &str) -> Report {
     let summary = format!("The check ran out of time {during}; raise --time-limit.");
-    let mut report = Examination::unknown(checker, Class::Inconclusive, summary);
+    let mut report = Report::unknown(checker, Class::Inconclusive, summary);
     report.give_up(Limit::Time);
     report
 }
 
 /// An unknown report if this is the history of a Duress run that was cut short or whose target did not recover. An
 /// excerpt is not expected to contain the end of its run.
-pub(crate) fn unfinished(history: &Imported) -> Option<Examination> {
+pub(crate) fn unfinished(history: &Imported) -> Option<Report> {
     match history.format {
         _ if history.account.excerpt => None,
-        Format::JsonLines => duress_checker_api::unfinished(&Run::imported(history)).map(Examination::new),
+        Format::JsonLines => duress_checker_api::unfinished(&Run::imported(history)),
         _ => history.truncated.then(|| {
-            Examination::unknown("complete", Class::Inconclusive, "The history was converted from an interrupted run.")
+            Report::unknown("complete", Class::Inconclusive, "The history was converted from an interrupted run.")
         }),
     }
 }
@@ -144,7 +142,7 @@ fn check_inferred(
     history: &Arc<CompactHistory>,
     settings: &Settings,
     timer: Timer,
-) -> Result<(Examination, ModelCheck), Error> {
+) -> Result<(Report, ModelCheck), Error> {
     let shared = history.clone();
     let inspect = move || {
         let sample = shared.sample();
@@ -189,7 +187,7 @@ fn check_known_prefix(
     history: &Arc<CompactHistory>,
     settings: &Settings,
     timer: Timer,
-) -> Option<(Examination, ModelCheck)> {
+) -> Option<(Report, ModelCheck)> {
     let mut known = history.sample().operations.iter().map(|operation| operation.op.name());
     let first_update = known.find(|function| !matches!(*function, "read" | "get"))?;
     let model = Model::named("register").ok().filter(|_| matches!(first_update, "write" | "put"))?;
@@ -208,8 +206,8 @@ fn check_models(
     history: &Arc<CompactHistory>,
     settings: &Settings,
     timer: Timer,
-) -> Result<Vec<(Examination, ModelCheck)>, Error> {
-    if let Some(model) = models.iter().find(|model| !model.checker().heeds(&settings.initial))
+) -> Result<Vec<(Report, ModelCheck)>, Error> {
+    if let Some(model) = models.iter().find(|model| !model.checker().supports(&settings.initial))
         && matches!(settings.initial, Initial::Given(_))
     {
         return Err(Error::Usage(format!("{} has a fixed initial state and does not accept --initial", model.name())));
@@ -234,7 +232,7 @@ fn with_time(settings: &Settings, time: Duration) -> Settings {
 }
 
 /// The report of a model that works on packed histories. `None` if the history has to be expanded.
-fn check_packed(model: &str, history: &CompactHistory, settings: &Settings, timer: Timer) -> Option<Examination> {
+fn check_packed(model: &str, history: &CompactHistory, settings: &Settings, timer: Timer) -> Option<Report> {
     let remaining = || with_time(settings, timer.remaining());
     if let Some(view) = history.transactions() {
         return duress_isolation::checker::examine_packed(model, view, &remaining());
@@ -254,15 +252,15 @@ fn check_packed(model: &str, history: &CompactHistory, settings: &Settings, time
 }
 
 /// A model that needs to know the initial state can only raise doubts about a history whose initial state is unknown.
-fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Settings, timer: Timer) -> Examination {
+fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Settings, timer: Timer) -> Report {
     let examine =
-        |run: &RunView<'_>| duress_checker_api::examine_view(model, run, &with_time(settings, timer.remaining()));
+        |run: &RunView<'_>| duress_checker_api::run_checker(model, run, &with_time(settings, timer.remaining()));
     let report = RunView::imported(history).map(|run| examine(&run)).unwrap_or_else(|| {
         let history = history.expanded();
         let account = &history.account;
         examine(&(&Run { excerpt: account.excerpt, before: account.before.clone(), ..Run::imported(history) }).into())
     });
-    if settings.initial != Initial::Any || model.heeds(&Initial::Any) || report.verdict != Verdict::Invalid {
+    if settings.initial != Initial::Any || model.supports(&Initial::Any) || report.verdict != Verdict::Invalid {
         return report;
     }
     let summary = format!(
@@ -270,5 +268,5 @@ fn check_expanded(model: &dyn Checker, history: &CompactHistory, settings: &Sett
         model.name(),
         report.summary
     );
-    Examination::unknown(model.name(), Class::Inconclusive, summary).with_explanation(report.into_report().explanation)
+    Report::unknown(model.name(), Class::Inconclusive, summary).with_explanation(report.explanation)
 }

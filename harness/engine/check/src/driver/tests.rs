@@ -42,7 +42,7 @@ fn packed_histories_get_the_reports_of_their_operations() {
         let (settings, timer) = (Settings { isolation, ..Settings::default() }, Timer::start(Duration::from_secs(60)));
         let report = check_packed(model, &history, &settings, timer).unwrap_or_else(|| panic!("{model} in {format:?}"));
         let expanded = check_expanded(models::named(model).unwrap(), &history, &settings, timer);
-        assert_eq!((&*report, report.anomalies()), (&*expanded, expanded.anomalies()), "{format:?}");
+        assert_eq!(report, expanded, "{format:?}");
         assert_eq!(report.verdict, verdict, "{model} in {format:?}");
         let guess = |history| {
             ModelInference::infer(history).unwrap().models.iter().map(|model| model.name()).collect::<Vec<_>>()
@@ -144,7 +144,7 @@ fn a_custom_checker_runs_even_if_it_has_a_built_in_name() {
             "rejects every history"
         }
 
-        fn judge(&self, _: &Run<'_>, _: &Settings) -> duress_checker_api::Report {
+        fn check(&self, _: &Run<'_>, _: &Settings) -> duress_checker_api::Report {
             duress_checker_api::Report::invalid(self.name(), "Rejected.")
         }
     }

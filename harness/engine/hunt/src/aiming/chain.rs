@@ -106,9 +106,9 @@ impl<'a> Chain<'a> {
         };
         let Some(name) = self.space.nodes.get(node) else { return };
         let focus = self.draw_focus(Selector::Names(vec![name.clone()]));
-        let Some((fault, lasts)) = self.draw_fault(kind, focus) else { return };
+        let Some((fault, duration)) = self.draw_fault(kind, focus) else { return };
         let start = Start::at(self.origin + self.lag());
-        self.add(start, fault, lasts, true);
+        self.add(start, fault, duration, true);
     }
 
     /// Adds faults until the round is full.
@@ -130,13 +130,13 @@ impl<'a> Chain<'a> {
     fn add_from(&mut self, kind: Kind, anchor: Anchor) -> Option<()> {
         // After a rest, the effect of these kinds depends on the very moment.
         let needs_event =
-            anchor.situation == Situation::Calm && matches!(kind, Kind::Crash | Kind::PowerLoss | Kind::Stall);
+            anchor.situation == Situation::Calm && matches!(kind, Kind::Kill | Kind::PowerLoss | Kind::Stall);
         let mut event = None;
         if needs_event || self.random.chance(self.space.tuning.event_share) {
-            event = self.choose_event(kind, anchor.situation, anchor.lasts);
+            event = self.choose_event(kind, anchor.situation, anchor.duration);
         }
         let focus = if event.is_some() { self.draw_focus(Selector::TriggerNode) } else { None };
-        let (fault, lasts) = self.draw_fault(kind, focus)?;
+        let (fault, duration) = self.draw_fault(kind, focus)?;
         let is_crash_point = matches!(event, Some(ExpectedEvent { class: EventClass::Disk(..), .. }));
 
         let (Anchor { since: when, delay, at, .. }, lag) = (anchor, self.lag());
@@ -153,7 +153,7 @@ impl<'a> Chain<'a> {
             }
             None => Start { when, wait: None, lag: delay + lag, estimate: at + lag },
         };
-        self.add(start, fault, lasts, is_crash_point)
+        self.add(start, fault, duration, is_crash_point)
     }
 
     /// The least tried class of a random category, among those that follow a situation within `max_wait`.
@@ -215,14 +215,14 @@ impl<'a> Chain<'a> {
     }
 
     /// Adds a fault that later ones do not wait for. `None` if the round is expected to end first.
-    fn push(&mut self, start: Start, fault: Fault, lasts: Duration) -> Option<Placed> {
+    fn push(&mut self, start: Start, fault: Fault, duration: Duration) -> Option<Placed> {
         let left = self.input.time.saturating_sub(start.estimate);
         if left < MILLISECOND {
             return None;
         }
         // Scenario files have microseconds.
         let (left, number) = (Duration::from_micros(left.as_micros() as u64), self.faults.len() as u64 + 1);
-        let timed = TimedFault { when: start.when, ..TimedFault::new(number, start.lag, lasts.min(left), fault) };
+        let timed = TimedFault { when: start.when, ..TimedFault::new(number, start.lag, duration.min(left), fault) };
         let awaited = timed.when.as_ref().and_then(Trigger::awaited);
         assert!(awaited.is_none_or(|(all, _)| all.last() < Some(&number)), "fault {number} waits for a later one");
         self.faults.push(ChainedFault { timed, wait: start.wait });
@@ -230,8 +230,8 @@ impl<'a> Chain<'a> {
     }
 
     /// Adds a fault as the end of the chain.
-    fn append(&mut self, start: Start, fault: Fault, lasts: Duration) -> Option<()> {
-        let placed = self.push(start, fault, lasts)?;
+    fn append(&mut self, start: Start, fault: Fault, duration: Duration) -> Option<()> {
+        let placed = self.push(start, fault, duration)?;
         self.active.push(placed);
         Some(())
     }

@@ -27,7 +27,7 @@ impl EventCoverage {
     pub(super) fn insert(&mut self, class: &EventClass, kind: Option<Kind>) {
         let kinds =
             self.0.entry(CATEGORIES[class.category()].into()).or_default().entry(class.to_string()).or_default();
-        kinds.extend(kind.map(|kind| kind.standard_name().into()));
+        kinds.extend(kind.map(|kind| kind.name().into()));
     }
 
     /// Whether a fault has struck at an event of this class.

@@ -117,7 +117,7 @@ impl fmt::Display for EventClass {
     /// A predicate whose subject is the node.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            EventClass::Role(role) => write!(f, "becomes {}", role.standard_name()),
+            EventClass::Role(role) => write!(f, "becomes {}", role.name()),
             EventClass::Log(shape) => write!(f, "logs `{shape}`"),
             _ => self.program_event().map_or(Ok(()), |event| event.fmt(f)),
         }

@@ -27,17 +27,17 @@ impl Victim {
     pub(super) fn of(fault: &Fault) -> Victim {
         match fault {
             Fault::Hosts { selector, .. } | Fault::Admin { selector, .. } => match selector {
-                Selector::Primary => Victim::Leader,
-                Selector::Backup => Victim::Follower,
-                Selector::All | Selector::Majority | Selector::Backups | Selector::PrimaryAndBackup => Victim::Many,
+                Selector::Leader => Victim::Leader,
+                Selector::Follower => Victim::Follower,
+                Selector::All | Selector::Majority | Selector::Followers | Selector::LeaderAndFollower => Victim::Many,
                 _ => Victim::Other,
             },
             Fault::Links { grudge: Grudge::Between { groups, .. }, .. } => match &groups[..] {
-                [(Selector::Backup, _) | (_, Selector::Backup)] => Victim::Follower,
-                [(Selector::Primary, _) | (_, Selector::Primary)] => Victim::Leader,
+                [(Selector::Follower, _) | (_, Selector::Follower)] => Victim::Follower,
+                [(Selector::Leader, _) | (_, Selector::Leader)] => Victim::Leader,
                 _ => Victim::Other,
             },
-            Fault::Links { grudge, .. } if grudge.needs_primary() => Victim::Leader,
+            Fault::Links { grudge, .. } if grudge.needs_leader() => Victim::Leader,
             Fault::Links { .. } => Victim::Other,
         }
     }
@@ -108,8 +108,8 @@ impl FaultSpace {
             Effect::Hosts(effect) => Fault::Hosts { selector: self.draw_selector(kind, focus, random)?, effect },
             Effect::Admin(effect) => Fault::Admin { selector: self.draw_selector(kind, focus, random)?, effect },
         };
-        let lasts = self.draw_duration(&fault, failover, random);
-        Some((fault, lasts))
+        let duration = self.draw_duration(&fault, failover, random);
+        Some((fault, duration))
     }
 
     fn draw_duration(&self, fault: &Fault, failover: Duration, random: &mut Random) -> Duration {
@@ -117,7 +117,7 @@ impl FaultSpace {
         let is_brief = random.chance(match (kind, Victim::of(fault)) {
             // A brief one would meet hardly any request.
             (Kind::LostReply, _) => 0.0,
-            (Kind::Crash | Kind::PowerLoss, _) | (_, Victim::Many) => tuning.brief_outage_share,
+            (Kind::Kill | Kind::PowerLoss, _) | (_, Victim::Many) => tuning.brief_outage_share,
             _ => tuning.brief_share,
         });
         if kind.is_permanent() || kind == Kind::ReplaceNode {
@@ -147,7 +147,7 @@ impl FaultSpace {
     }
 
     fn draw_selector(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Selector> {
-        use Selector::{All, Backup, Backups, Majority, Minority, One, Primary, PrimaryAndBackup};
+        use Selector::{All, Follower, Followers, Leader, LeaderAndFollower, Majority, Minority, One};
         let (planned, is_free) = (self.plan.victims(kind), self.is_free(kind) && kind != Kind::Pause);
         // The node of an event may be one that an administrative fault cannot select.
         if focus.is_some() && (is_free || planned.contains(&One)) && !kind.is_admin() {
@@ -156,7 +156,7 @@ impl FaultSpace {
         let choices: &[Selector] = if !is_free {
             planned
         } else if self.has_leader() {
-            &[Primary, Primary, Backup, Backups, PrimaryAndBackup, All, All]
+            &[Leader, Leader, Follower, Followers, LeaderAndFollower, All, All]
         } else if self.nodes.len() > 2 {
             &[One, Minority, Majority, All]
         } else {
@@ -166,7 +166,7 @@ impl FaultSpace {
     }
 
     fn draw_grudge(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Grudge> {
-        use Selector::{All, Backup, Backups, Primary};
+        use Selector::{All, Follower, Followers, Leader};
         let (is_free, choice) = (self.is_free(kind), random.below(8));
         if let Some(node) = focus
             && (is_free || self.plan.grudges.contains(&Grudge::IsolateOne))
@@ -177,11 +177,11 @@ impl FaultSpace {
             return random.next().pick(&self.plan.grudges).cloned();
         }
         Some(match choice {
-            0 | 1 if self.nodes.len() < 5 => Grudge::PrimaryAlone,
-            0 | 1 => Grudge::PrimaryMinority,
-            2 => self.draw_direction(kind, Primary, Backups, random),
-            3 => self.draw_direction(kind, Primary, Backup, random),
-            _ if self.nodes.len() < 5 => Grudge::Between { groups: vec![(Backup, All)], one_way: false },
+            0 | 1 if self.nodes.len() < 5 => Grudge::LeaderAlone,
+            0 | 1 => Grudge::LeaderMinority,
+            2 => self.draw_direction(kind, Leader, Followers, random),
+            3 => self.draw_direction(kind, Leader, Follower, random),
+            _ if self.nodes.len() < 5 => Grudge::Between { groups: vec![(Follower, All)], one_way: false },
             _ => Grudge::BareMajority,
         })
     }

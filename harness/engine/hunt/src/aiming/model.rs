@@ -186,9 +186,9 @@ impl EventModel {
 /// Before any run has shown a situation, a lost leader is expected to cause an election, which takes one `failover`.
 fn expected_without_evidence(situation: Situation, failover: Duration) -> Vec<ExpectedEvent> {
     let Situation::After(kind, Victim::Leader, FaultTransition::Starts) = situation else { return Vec::new() };
-    if !matches!(kind, Kind::Partition | Kind::Crash | Kind::PowerLoss | Kind::Pause) {
+    if !matches!(kind, Kind::Partition | Kind::Kill | Kind::PowerLoss | Kind::Pause) {
         return Vec::new();
     }
-    let roles = [TriggerRole::Primary, TriggerRole::Candidate];
+    let roles = [TriggerRole::Leader, TriggerRole::Candidate];
     roles.map(|role| ExpectedEvent { class: EventClass::Role(role), wait: failover, count: 1 }).into()
 }

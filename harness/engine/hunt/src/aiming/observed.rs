@@ -99,7 +99,7 @@ impl ObservedRound {
         let mut transitions = Vec::new();
         for timed in &self.faults {
             let Some(&Span { start, end }) = self.spans.get(&timed.number) else { continue };
-            let is_background = timed.when.is_none() && timed.at.is_zero() && timed.lasts >= self.duration;
+            let is_background = timed.when.is_none() && timed.at.is_zero() && timed.duration >= self.duration;
             if is_background || end.is_some_and(|end| end <= start + INSTANT) {
                 continue;
             }

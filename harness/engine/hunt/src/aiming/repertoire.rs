@@ -13,7 +13,7 @@ pub struct Repertoire {
 }
 
 const AIMABLE: [Kind; 7] =
-    [Kind::Partition, Kind::Delay, Kind::Crash, Kind::PowerLoss, Kind::Pause, Kind::SlowDisk, Kind::ClockRate];
+    [Kind::Partition, Kind::Delay, Kind::Kill, Kind::PowerLoss, Kind::Pause, Kind::SlowDisk, Kind::ClockRate];
 
 impl Repertoire {
     /// A kind qualifies if it is an additional one, or if the plan already allows its worst case. Without additional
@@ -35,7 +35,7 @@ impl Repertoire {
             Kind::Partition => cuts,
             // A short partition delays the messages of a connection too.
             Kind::Delay => cuts && !extras.requested,
-            Kind::Crash | Kind::PowerLoss => planned(*kind, Selector::All),
+            Kind::Kill | Kind::PowerLoss => planned(*kind, Selector::All),
             Kind::Pause => planned(*kind, Selector::One),
             _ => false,
         };

@@ -81,7 +81,7 @@ fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
         let faults = writer.script(&mut model, input(seed), 1).0;
         let script = Scenario { faults: Faults::Scripted(faults.clone()), ..scenario.clone() };
         assert!(faults.is_empty() || parse(&script.to_yaml()).faults == script.faults, "{}", script.to_yaml());
-        for timed in faults.iter().filter(|timed| timed.fault.kind() == Kind::Crash) {
+        for timed in faults.iter().filter(|timed| timed.fault.kind() == Kind::Kill) {
             match model.awaited(timed).cloned() {
                 Some(class @ EventClass::Disk(..)) => *tries.entry(class).or_default() += 1,
                 Some(EventClass::Log(_)) => at_startup += 1,
@@ -104,7 +104,7 @@ fn faults_that_the_plan_keeps_apart_never_overlap() {
         for (later, earlier) in (0..faults.len()).flat_map(|later| (0..later).map(move |earlier| (later, earlier))) {
             let kinds = [earlier, later].map(|index| faults[index].fault.kind());
             let must_be_apart = kinds == [Kind::Pause; 2]
-                || kinds.iter().all(|kind| matches!(kind, Kind::Crash | Kind::Loss))
+                || kinds.iter().all(|kind| matches!(kind, Kind::Kill | Kind::Loss))
                 || (kinds.contains(&Kind::SyncLies)
                     && !kinds.contains(&Kind::Delay)
                     && !kinds.contains(&Kind::SlowDisk));
@@ -120,7 +120,7 @@ fn coverage_counts_faults_that_hit_the_node_of_their_event_at_once() {
     let [before, after] = EventClass::disk(DiskCall::Sync, "7.wal", None);
     let fault = |number, class: &EventClass, delay| TimedFault {
         when: class.trigger(None, 1),
-        ..TimedFault::new(number, Duration::from_millis(delay), FAILOVER, Fault::crash(Selector::TriggerNode))
+        ..TimedFault::new(number, Duration::from_millis(delay), FAILOVER, Fault::kill(Selector::TriggerNode))
     };
     let faults = vec![fault(1, &before, 0), fault(2, &after, 5), fault(3, &after, 0)];
     let (startup, hits) = (vec![before, after], [1, 2].into());
@@ -142,8 +142,8 @@ fn tuning_refuses_what_it_would_ignore() {
 
 #[test]
 fn an_event_is_not_attributed_to_the_calm_before_its_fault() {
-    let (crash, second) = (Fault::crash(Selector::Primary), Duration::from_secs(1));
-    let election = EventClass::Role(duress_fault::TriggerRole::Primary);
+    let (crash, second) = (Fault::kill(Selector::Leader), Duration::from_secs(1));
+    let election = EventClass::Role(duress_fault::TriggerRole::Leader);
     let (spans, events) =
         ([(1, Span { start: second, end: Some(2 * second) })].into(), vec![(second + FAILOVER, election)]);
     let mut model = EventModel::default();
@@ -184,7 +184,8 @@ fn the_rounds_of_a_script_are_independent_and_survive_a_scenario_file() {
     for seed in 0..30 {
         let (faults, rounds) = writer.script(&mut model, ScriptInput { strikes_startup: true, ..input(seed) }, 5);
         assert_eq!((rounds.count(), rounds.length), (5, TIME));
-        let mut script = Scenario { faults: Faults::Scripted(faults.clone()), time: rounds.total, ..scenario.clone() };
+        let mut script =
+            Scenario { faults: Faults::Scripted(faults.clone()), duration: rounds.total, ..scenario.clone() };
         script.limits.round = Some(TIME);
         assert_eq!(parse(&script.to_yaml()).faults, script.faults);
         // No trigger loses a fault of another round.
@@ -210,7 +211,7 @@ fn each_rare_event_gets_a_fault_that_waits_for_a_whole_round() {
         let last = faults.last().unwrap();
         assert_eq!(
             (last.fault.kind(), last.fixed_time(), last.has_timeout()),
-            (Kind::Crash, Some(Duration::ZERO), false)
+            (Kind::Kill, Some(Duration::ZERO), false)
         );
         awaited.extend(model.awaited(last).cloned());
     }

@@ -44,9 +44,9 @@ impl<'a> Victims<'a> {
             match selector {
                 Selector::One => selectors.extend(self.samples.iter().map(alone)),
                 Selector::All if hits_each && self.running.len() == 1 => {}
-                Selector::Primary if hits_each && self.covers_leader() => {}
-                Selector::Backup | Selector::Minority if hits_each => {}
-                Selector::Majority | Selector::Backups | Selector::PrimaryAndBackup if hits_all => {}
+                Selector::Leader if hits_each && self.covers_leader() => {}
+                Selector::Follower | Selector::Minority if hits_each => {}
+                Selector::Majority | Selector::Followers | Selector::LeaderAndFollower if hits_all => {}
                 other => selectors.push(other.clone()),
             }
         }
@@ -65,8 +65,8 @@ impl<'a> Victims<'a> {
             match grudge {
                 Grudge::IsolateOne => grudges.extend(self.samples.iter().map(alone).map(isolate)),
                 Grudge::ClientFromNode => grudges.push(("a client's link".into(), grudge.clone())),
-                Grudge::PrimaryAlone if !(isolates_each && self.covers_leader()) => {
-                    grudges.push((self.name(&Selector::Primary), grudge.clone()));
+                Grudge::LeaderAlone if !(isolates_each && self.covers_leader()) => {
+                    grudges.push((self.name(&Selector::Leader), grudge.clone()));
                 }
                 // This grudge may cut any set of links.
                 Grudge::RandomAsymmetric if isolates_each && self.running.len() > 2 => {
@@ -92,7 +92,7 @@ impl<'a> Victims<'a> {
                 let service = self.scenario.target.services().into_iter().find(|service| service.nodes == *names);
                 service.map_or_else(|| names.join(" + ").into(), |service| service.name)
             }
-            other => other.standard_name().into(),
+            other => other.name().into(),
         }
     }
 }
@@ -102,5 +102,5 @@ fn alone(node: &Host) -> Selector {
 }
 
 fn named(grudge: &Grudge) -> (SmolStr, Grudge) {
-    (format!("{grudge:#}").into(), grudge.clone())
+    (grudge.to_string().into(), grudge.clone())
 }

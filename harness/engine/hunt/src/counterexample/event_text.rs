@@ -2,7 +2,6 @@
 
 use duress_checker_api::text::describe_fact;
 use duress_core::history::{Event, EventKind, FaultEvent, Host, Outcome, Process, Stage};
-use duress_fault::standard_description;
 
 /// The maximum number of links that are listed individually.
 const MAX_LISTED_LINKS: usize = 6;
@@ -21,11 +20,11 @@ pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
         }
         // The description of a fault that was not injected already gives the reason.
         _ if hosts.is_empty() => {
-            format!("{}{}.", if is_injection { "Fault: " } else { "Healed: " }, standard_description(&fault.what))
+            format!("{}{}.", if is_injection { "Fault: " } else { "Healed: " }, fault.what)
         }
-        ("crash", true) => format!("{subject} {}.", verb("crashes", "crash")),
+        ("kill", true) => format!("{subject} {}.", verb("crashes", "crash")),
         ("power-loss", true) => format!("{subject} {} power: unsynced writes may be lost.", verb("loses", "lose")),
-        ("crash" | "power-loss" | "wipe" | "restore", false) => format!("{subject} {}.", verb("restarts", "restart")),
+        ("kill" | "power-loss" | "wipe" | "restore", false) => format!("{subject} {}.", verb("restarts", "restart")),
         ("pause", true) => format!("{subject} {} paused.", verb("is", "are")),
         ("pause", false) => format!("{subject} {}.", verb("resumes", "resume")),
         ("full-disk", true) => format!("The {} of {subject} {} full.", verb("disk", "disks"), verb("is", "are")),
@@ -34,9 +33,9 @@ pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
         ("remove-node" | "replace-node", true) => format!("The removal of {subject} is requested."),
         ("add-node" | "remove-node" | "replace-node", false) => format!("The membership change of {subject} ends."),
         ("wipe", true) => format!("{subject} {} all data.", verb("crashes and loses", "crash and lose")),
-        ("exit" | "fence", _) => format!("{}.", standard_description(&fault.what)),
-        (_, true) => format!("Fault: {}.", standard_description(&fault.what)),
-        (_, false) => format!("Healed: {}.", standard_description(&fault.what)),
+        ("exit" | "fence", _) => format!("{}.", fault.what),
+        (_, true) => format!("Fault: {}.", fault.what),
+        (_, false) => format!("Healed: {}.", fault.what),
     }
 }
 
@@ -73,7 +72,7 @@ pub fn describe_event(event: &Event) -> Option<String> {
         }
         EventKind::Fault(fault) => {
             let stage = if fault.stage == Stage::Start { "FAULT" } else { "healed" };
-            Some(format!("{stage} {}", standard_description(&fault.what)))
+            Some(format!("{stage} {}", fault.what))
         }
         EventKind::Phase { phase } => Some(format!("phase {phase:?}").to_lowercase()),
         EventKind::Observation(report) if report.role.is_some() => Some(format!(

@@ -23,7 +23,7 @@ pub(super) struct Changes {
 
 impl Changes {
     pub(super) fn is_elected(self) -> bool {
-        self.role == Some(TriggerRole::Primary)
+        self.role == Some(TriggerRole::Leader)
     }
 }
 
@@ -127,9 +127,9 @@ impl Cluster {
         let committed = status.commit_index > self.max_commit && (node.leads || !leads);
         let is_first_commit = committed && self.committed_in != self.elections.len();
         let new_role = if is_elected {
-            Some(TriggerRole::Primary)
+            Some(TriggerRole::Leader)
         } else if role != node.role && was_up {
-            TriggerRole::named(status.role.name())
+            TriggerRole::from_report(status.role.name(), false)
         } else {
             None
         };

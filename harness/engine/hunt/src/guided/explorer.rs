@@ -183,13 +183,13 @@ impl<'a> Explorer<'a> {
         (fault, node): (Option<Fault>, usize),
         lag: Duration,
     ) {
-        let TimedFault { number, lasts, .. } = self.script[index].timed;
+        let TimedFault { number, duration, .. } = self.script[index].timed;
         let victim = match fault.as_ref().and_then(Fault::selector) {
             Some(Selector::Names(names)) if names.len() == 1 => self.view.nodes.iter().position(|one| *one == names[0]),
             _ => Some(node),
         };
         self.victims.extend(victim.map(|victim| (number, victim)));
-        let span = fault.and_then(|fault| self.inject(controls, fault, lag, lasts));
+        let span = fault.and_then(|fault| self.inject(controls, fault, lag, duration));
         let skipped = self.last_action + lag;
         self.spans.insert(number, span.unwrap_or(Span { start: skipped, end: Some(skipped) }));
     }
@@ -210,7 +210,7 @@ impl<'a> Explorer<'a> {
         controls: &mut Controls<'_, '_>,
         fault: Fault,
         lag: Duration,
-        lasts: Duration,
+        duration: Duration,
     ) -> Option<Span> {
         let kind = fault.kind();
         let at = self.next_instant(controls, kind, lag);
@@ -220,19 +220,19 @@ impl<'a> Explorer<'a> {
         if self.schedule.len() >= MAX_FAULTS || at >= self.end || is_excessive {
             return None;
         }
-        let (lasts, leeway) = match kind {
+        let (duration, leeway) = match kind {
             // A slow clock would jump forward when its fault is healed, which no bound on the drift allows.
-            Kind::ClockRate => (self.case.scenario.time * 2, Leeway::None),
-            _ if kind.is_admin() => (lasts, Leeway::Time),
-            _ => (lasts.max(MIN_DURATION), Leeway::None),
+            Kind::ClockRate => (self.case.scenario.duration * 2, Leeway::None),
+            _ if kind.is_admin() => (duration, Leeway::Time),
+            _ => (duration.max(MIN_DURATION), Leeway::None),
         };
         let last = self.schedule.iter().map(|timed| timed.number + 1).max().unwrap_or_default();
-        let timed = TimedFault { leeway, ..TimedFault::new(last.max(FIRST_NUMBER), at, lasts, fault) };
+        let timed = TimedFault { leeway, ..TimedFault::new(last.max(FIRST_NUMBER), at, duration, fault) };
         self.schedule.push(timed.clone());
         controls.inject(timed);
         if self.case.awaits_faults() {
             controls.extend_min_time(at);
         }
-        Some(Span { start: at, end: Some(at + lasts) })
+        Some(Span { start: at, end: Some(at + duration) })
     }
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use duress_core::migration;
 use duress_core::seed::Seed;
 use duress_fault::{AdminFault, Effect, Fault, Host, Kind};
 use duress_scenario::{Faults, Scenario};
@@ -16,7 +17,7 @@ use crate::recipe::Recipe;
 use crate::recipe::root::{MIN_TIME, Root};
 use crate::repro::{self, Span, TimedRow};
 
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 const MAX_ROUNDS: usize = 1_000;
 
 /// One line of a corpus file.
@@ -40,6 +41,7 @@ struct Line {
 }
 
 /// Writes and reads the cases of one hunt.
+#[derive(Clone)]
 pub struct CaseFormat<'a> {
     scenario: &'a Scenario,
     /// The additional faults of a hunt of state machines. `None` for processes, whose scenario includes them.
@@ -47,6 +49,8 @@ pub struct CaseFormat<'a> {
     /// Identifies everything that limits the faults of a case. The target's other options, its code and the workload may
     /// change between hunts.
     fault_model: String,
+    /// The same in format 1.
+    first_fault_model: String,
     /// The kinds of faults that a hunt of programs adds to the scenario's.
     implied: Vec<Kind>,
     /// Whether a case of another fault model is read too, provided that its faults and hosts fit.
@@ -66,13 +70,13 @@ impl<'a> CaseFormat<'a> {
             facts.quorum,
         );
         let executor = extras.map_or_else(|| "processes".to_owned(), |extras| format!("{extras:?}"));
-        let text = format!("{limits:?} {:?} {:?} {executor}", scenario.time, scenario.faults);
-        // Stored cases have the hash of this text, so a newer field counts only if it is set.
-        let text = text.replace(" has_rollout: false,", "");
+        let text = format!("{limits:?} {:?} {:?} {executor}", scenario.duration, scenario.faults);
+        let hash = |text: &str| format!("{:016x}", Seed(0).derive(text).0);
         CaseFormat {
             scenario,
             extras,
-            fault_model: format!("{:016x}", Seed(0).derive(&text).0),
+            fault_model: hash(&text),
+            first_fault_model: hash(&migration::corpus::fault_model_text(&text)),
             implied: Vec::new(),
             is_lenient: false,
         }
@@ -85,7 +89,7 @@ impl<'a> CaseFormat<'a> {
 
     /// The format for regressions, which must outlast an edit of the scenario.
     pub fn lenient(&self) -> CaseFormat<'a> {
-        CaseFormat { fault_model: self.fault_model.clone(), implied: self.implied.clone(), is_lenient: true, ..*self }
+        CaseFormat { is_lenient: true, ..self.clone() }
     }
 
     /// Serializes cases as JSON Lines.
@@ -127,17 +131,25 @@ impl<'a> CaseFormat<'a> {
     /// Returns `None` for a case of another fault model.
     pub(crate) fn read_line(&self, line: &str) -> Result<Option<Arc<Recipe>>, String> {
         let read = || {
-            let line: Line = serde_json::from_str(line.trim_start_matches('\u{feff}'))
+            let mut json = serde_json::from_str(line.trim_start_matches('\u{feff}'))
                 .map_err(|e| e.to_string().replace(" at line 1 column ", " at column "))?;
-            match line.format {
-                FORMAT if line.fault_model == self.fault_model => Ok(Some(Arc::new(self.recipe(&line)?))),
-                // The seed of a state machine's case also draws its settings, which depend on the faults.
-                FORMAT if self.is_lenient && self.extras.is_none() => Ok(self.recipe(&line).ok().map(Arc::new)),
-                FORMAT => Ok(None),
+            migration::corpus::upgrade(&mut json);
+            let line: Line = serde_json::from_value(json).map_err(|e| e.to_string())?;
+            let fault_model = match line.format {
+                1 => &self.first_fault_model,
+                FORMAT => &self.fault_model,
                 other => {
-                    Err(format!("unsupported corpus format {other}; this version of Duress reads format {FORMAT}"))
+                    return Err(format!(
+                        "unsupported corpus format {other}; this version of Duress reads format {FORMAT}"
+                    ));
                 }
+            };
+            if line.fault_model == *fault_model {
+                return Ok(Some(Arc::new(self.recipe(&line)?)));
             }
+            // The seed of a state machine's case also draws its settings, which depend on the faults.
+            let may_differ = self.is_lenient && self.extras.is_none();
+            Ok(if may_differ { self.recipe(&line).ok().map(Arc::new) } else { None })
         };
         read().map_err(|problem| repro::truncate(&problem))
     }
@@ -146,9 +158,9 @@ impl<'a> CaseFormat<'a> {
         let scenario = self.scenario;
         let root = line.genes.map_or(Root::Swarm(line.seed), |genes| Root::Blank { seed: line.seed, genes });
         let (time, round) = (line.duration.0, line.round.as_ref().map(|round| round.0));
-        if !(MIN_TIME.min(scenario.time)..=scenario.time).contains(&round.unwrap_or(time)) {
+        if !(MIN_TIME.min(scenario.duration)..=scenario.duration).contains(&round.unwrap_or(time)) {
             let field = if round.is_some() { "round" } else { "duration" };
-            return Err(format!("{field} must be from 1s to the scenario's {:?}", scenario.time));
+            return Err(format!("{field} must be from 1s to the scenario's {:?}", scenario.duration));
         }
         if round.is_some() && self.extras.is_some() {
             return Err("a case of state machines has one round".into());
@@ -169,7 +181,7 @@ impl<'a> CaseFormat<'a> {
         }
         match schedule.iter().find(|timed| !self.allows(&timed.fault, &kinds)) {
             Some(timed) => {
-                Err(format!("the schedule has a {:#} fault, which is not among the hunt's faults", timed.fault.kind()))
+                Err(format!("the schedule has a {} fault, which is not among the hunt's faults", timed.fault.kind()))
             }
             None => Ok(Recipe { root, time, schedule, round, is_unvaried: line.unvaried }),
         }

@@ -57,14 +57,14 @@ impl Start {
 
     fn recipe(&self, mut schedule: Vec<TimedFault>) -> Recipe {
         schedule.sort_by_key(|timed| (timed.at, timed.number));
-        Recipe { root: self.root, time: self.case.scenario.time, schedule, round: None, is_unvaried: false }
+        Recipe { root: self.root, time: self.case.scenario.duration, schedule, round: None, is_unvaried: false }
     }
 }
 
 impl SearchSpace<'_> {
     pub(crate) fn case(&self, recipe: &Recipe) -> Case {
         let mut case = recipe.root.case(self.scenario, self.extras);
-        (case.scenario.time, case.schedule) = (recipe.time, recipe.schedule.clone());
+        (case.scenario.duration, case.schedule) = (recipe.time, recipe.schedule.clone());
         case
     }
 
@@ -83,7 +83,7 @@ impl SearchSpace<'_> {
         let target = &case.scenario.target;
         let is_fragile = target.quorum().is_none() && !target.has_leader();
         let lead_in = if is_fragile { target.facts().notice * 2 } else { Duration::ZERO };
-        Start { root, from: lead_in.min(case.scenario.time / 3), case, is_branch: false }
+        Start { root, from: lead_in.min(case.scenario.duration / 3), case, is_branch: false }
     }
 
     /// Runs the futures of a starting point, or the case itself if it ends before they begin.
@@ -133,7 +133,7 @@ impl SearchSpace<'_> {
         random: &mut Random,
     ) -> Explorer<'a> {
         let (case, origin) = (&start.case, pause.moment.at);
-        let (failover, time) = (case.scenario.target.facts().notice, case.scenario.time);
+        let (failover, time) = (case.scenario.target.facts().notice, case.scenario.duration);
         // A fault that outlasts the run only accompanies the others.
         let is_active =
             |timed: &&TimedFault| timed.when.is_none() && timed.at <= origin && (origin..=time).contains(&timed.end());
@@ -159,13 +159,14 @@ impl SearchSpace<'_> {
         case.schedule.retain(is_past);
         for timed in case.schedule.iter_mut().filter(|timed| timed.number >= swarm::EXTRA_NUMBERS) {
             // An additional drift must last for the new ending too.
-            timed.lasts = if timed.fault.kind() == Kind::ClockRate { self.scenario.time } else { timed.lasts };
+            timed.duration =
+                if timed.fault.kind() == Kind::ClockRate { self.scenario.duration } else { timed.duration };
         }
-        let longest = self.scenario.time.min((timeout * MAX_TIMEOUTS).max(recipe.time));
+        let longest = self.scenario.duration.min((timeout * MAX_TIMEOUTS).max(recipe.time));
         let time =
             Duration::from_millis(from.as_millis() as u64) + random.scaled(timeout, min_continuation, max_continuation);
         let last_step = case.scenario.steps.iter().map(|step| step.at + Duration::from_millis(1)).max();
-        case.scenario.time =
+        case.scenario.duration =
             time.max(MIN_TIME).max(swarm::min_time(self.scenario)).max(last_step.unwrap_or_default()).min(longest);
         if !self.repertoire.disrupts() {
             self.splice(&mut case, from, random);
@@ -186,7 +187,7 @@ impl SearchSpace<'_> {
         let first = donor.iter().map(|timed| timed.at).min().unwrap_or_default();
         let shift =
             |timed: TimedFault| TimedFault { number: timed.number + number, at: timed.at - first + start, ..timed };
-        let fits = |timed: &TimedFault| timed.at < case.scenario.time && timed.number < swarm::EXTRA_NUMBERS;
+        let fits = |timed: &TimedFault| timed.at < case.scenario.duration && timed.number < swarm::EXTRA_NUMBERS;
         let added: Vec<TimedFault> = donor.into_iter().map(shift).filter(fits).collect();
         case.schedule.extend(added);
         case.schedule.sort_by_key(|timed| (timed.at, timed.number));

@@ -73,8 +73,8 @@ fn blank(scenario: &Scenario, extras: &ExtraFaults, (seed, genes): (Seed, u64)) 
     varied.workload = varied.workload.draw(&varied.target, |range| option(range, load));
     let mut case = swarm::draw(&varied, &ExtraFaults::default(), seed);
     let timeout = case.scenario.target.facts().notice;
-    case.scenario.time =
-        random.scaled(timeout, LENGTH.0, LENGTH.1).max(MIN_TIME).max(swarm::min_time(scenario)).min(scenario.time);
+    case.scenario.duration =
+        random.scaled(timeout, LENGTH.0, LENGTH.1).max(MIN_TIME).max(swarm::min_time(scenario)).min(scenario.duration);
     case.scenario.clients = scenario.clients;
 
     // Few keys and many clients make a wrong result visible.

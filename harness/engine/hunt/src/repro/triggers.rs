@@ -15,7 +15,7 @@ pub(super) enum TriggerRow {
     Becomes {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<String>,
-        part: String,
+        role: String,
         nth: u32,
     },
     Starts(Vec<u64>),
@@ -52,7 +52,7 @@ impl TriggerRow {
         let name = |node: &Option<Host>| node.as_ref().map(ToString::to_string);
         match trigger {
             Trigger::Becomes { node, role, nth } => {
-                TriggerRow::Becomes { node: name(node), part: role.name().into(), nth: *nth }
+                TriggerRow::Becomes { node: name(node), role: role.name().into(), nth: *nth }
             }
             Trigger::Faults { numbers, transition: FaultTransition::Starts } => {
                 TriggerRow::Starts(numbers.iter().copied().collect())
@@ -90,9 +90,9 @@ impl TriggerRow {
             Ok(Trigger::Faults { numbers: numbers.iter().copied().collect(), transition })
         };
         match self {
-            TriggerRow::Becomes { node, part, nth } => {
-                let role = TriggerRole::named(part).filter(|role| role.fits(scenario.target.has_leader()));
-                let unknown = || format!("unknown role `{}`", clip_name(part));
+            TriggerRow::Becomes { node, role: name, nth } => {
+                let role = TriggerRole::named(name).filter(|role| role.fits(scenario.target.has_leader()));
+                let unknown = || format!("unknown role `{}`", clip_name(name));
                 Ok(Trigger::Becomes { node: host(node)?, role: role.ok_or_else(unknown)?, nth: *nth })
             }
             TriggerRow::Starts(numbers) => faults(numbers, FaultTransition::Starts),

@@ -18,7 +18,7 @@ pub(super) fn set_concurrency(workload: &mut Workload, count: u16) {
 
 /// Merges two untriggered, lasting faults that are equal or differ only in their links.
 pub(super) fn merge(one: &TimedFault, other: &TimedFault) -> Option<TimedFault> {
-    if one.when.is_some() || other.when.is_some() || one.lasts.is_zero() || other.lasts.is_zero() {
+    if one.when.is_some() || other.when.is_some() || one.duration.is_zero() || other.duration.is_zero() {
         return None;
     }
     let fault = match (&one.fault, &other.fault) {
@@ -44,7 +44,7 @@ pub(super) fn merge(one: &TimedFault, other: &TimedFault) -> Option<TimedFault> 
         _ => return None,
     };
     let at = one.at.min(other.at);
-    Some(TimedFault { fault, at, lasts: one.end().max(other.end()) - at, ..one.clone() })
+    Some(TimedFault { fault, at, duration: one.end().max(other.end()) - at, ..one.clone() })
 }
 
 /// Whether the trigger depends on other faults.
@@ -129,7 +129,7 @@ mod tests {
             EventKind::Fault(FaultEvent {
                 fault,
                 stage,
-                kind: "crash".into(),
+                kind: "kill".into(),
                 what: String::new(),
                 hosts,
                 links: vec![],

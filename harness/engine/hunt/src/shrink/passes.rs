@@ -80,12 +80,12 @@ impl Shrinker<'_> {
             });
             if helped { high = middle } else { low = middle + 1 }
         }
-        let end = |timed: &TimedFault| timed.at + timed.lasts;
+        let end = |timed: &TimedFault| timed.at + timed.duration;
         let last = self.best.schedule.iter().map(end).max().unwrap_or_default();
-        for time in [Duration::from_secs(1), last.max(Duration::from_secs(1)), self.best.scenario.time / 2] {
+        for time in [Duration::from_secs(1), last.max(Duration::from_secs(1)), self.best.scenario.duration / 2] {
             let time = Duration::from_millis(time.as_millis() as u64).max(Duration::from_secs(1));
-            if time < self.best.scenario.time {
-                self.attempt(|case| case.scenario.time = time);
+            if time < self.best.scenario.duration {
+                self.attempt(|case| case.scenario.duration = time);
             }
         }
     }
@@ -277,17 +277,17 @@ impl Shrinker<'_> {
     /// Shortens faults and rounds their times.
     fn shorten_faults(&mut self) {
         for at in 0..self.best.schedule.len() {
-            while self.best.schedule[at].lasts > Duration::from_millis(20) {
-                let shorter = Duration::from_millis(self.best.schedule[at].lasts.as_millis() as u64 / 2);
-                if !self.attempt(|case| case.schedule[at].lasts = shorter) {
+            while self.best.schedule[at].duration > Duration::from_millis(20) {
+                let shorter = Duration::from_millis(self.best.schedule[at].duration.as_millis() as u64 / 2);
+                if !self.attempt(|case| case.schedule[at].duration = shorter) {
                     break;
                 }
             }
             for grid in [100, 10, 1] {
                 let down = |time: Duration| Duration::from_millis(time.as_millis() as u64 / grid * grid);
                 let timed = &self.best.schedule[at];
-                let (begins, lasts) = (down(timed.at), down(timed.lasts));
-                if !lasts.is_zero() && self.attempt(|case| case.schedule[at].lasts = lasts) {
+                let (begins, duration) = (down(timed.at), down(timed.duration));
+                if !duration.is_zero() && self.attempt(|case| case.schedule[at].duration = duration) {
                     self.attempt(|case| case.schedule[at].at = begins);
                     break;
                 }

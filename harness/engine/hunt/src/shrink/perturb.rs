@@ -123,12 +123,13 @@ fn nudge(case: &mut Case, original: &Case, seed: Seed) {
             _ => (moved(timed.at), moved(timed.end())),
         };
         let alike = |other: &&TimedFault| other.fault.kind() == timed.fault.kind();
-        let longest = original.schedule.iter().filter(alike).map(|other| other.lasts).fold(timed.lasts, Duration::max);
-        (timed.at, timed.lasts) = (at, new_duration(timed, end.saturating_sub(at).min(longest)));
+        let longest =
+            original.schedule.iter().filter(alike).map(|other| other.duration).fold(timed.duration, Duration::max);
+        (timed.at, timed.duration) = (at, new_duration(timed, end.saturating_sub(at).min(longest)));
     }
     let end = case.schedule.iter().map(TimedFault::end).max().unwrap_or_default();
     let end = Duration::from_millis(end.as_millis() as u64 + 1);
-    case.scenario.time = case.scenario.time.max(end.min(original.scenario.time));
+    case.scenario.duration = case.scenario.duration.max(end.min(original.scenario.duration));
 }
 
 /// Varies the delay faults, without exceeding the longest delay.

@@ -80,11 +80,11 @@ fn shape(best: &Case, original: &Case, round: u64) -> Case {
     }
     let end = best.schedule.iter().map(TimedFault::end).max().unwrap_or_default();
     let time = Duration::from_millis(end.as_millis() as u64 + 300).max(Duration::from_secs(1));
-    case.scenario.time = time.min(original.scenario.time);
+    case.scenario.duration = time.min(original.scenario.duration);
     let workload = &mut case.scenario.workload;
     workload.limit_ops(operations);
     if !workload.has_own_pace() {
-        let rate = operations as f64 / case.scenario.time.as_secs_f64();
+        let rate = operations as f64 / case.scenario.duration.as_secs_f64();
         // Either spread the operations over the faults, or issue them in a burst.
         workload.set_rate(Some((rate * [1.5, 6.0][(round / SHAPES % 2) as usize]).ceil()));
     }
@@ -103,7 +103,7 @@ fn variant(shape: &Case, number: u64) -> Case {
     let first = case.schedule.iter().filter(|timed| timed.when.is_none()).map(|timed| timed.at).min();
     let begins = stretched(Duration::from_millis(200), 0);
     for (timed, key) in case.schedule.iter_mut().zip(1..) {
-        timed.lasts = new_duration(timed, stretched(timed.lasts, 2 * key));
+        timed.duration = new_duration(timed, stretched(timed.duration, 2 * key));
         timed.at = match (&timed.when, first) {
             (None, Some(first)) => begins + stretched(timed.at - first, 2 * key + 1),
             (Some(Trigger::Operations(_)) | None, _) => timed.at,

@@ -34,7 +34,8 @@ pub(super) struct Gap {
 /// would be a larger one.
 pub(super) fn gap(scenario: &Scenario, extras: &ExtraFaults, case: &Case, draw: &Draw) -> Option<Gap> {
     let Faults::Planned(plan) = &scenario.faults else { return None };
-    let (decide, room) = (|key| draw.decide(topic::LONG_RUN, key), (scenario.time - case.scenario.time).min(MAX_GAP));
+    let (decide, room) =
+        (|key| draw.decide(topic::LONG_RUN, key), (scenario.duration - case.scenario.duration).min(MAX_GAP));
     if room < MIN_GAP || skews_clocks(scenario) || !extras.excessive_clock_faults().is_empty() {
         return None;
     }
@@ -43,8 +44,8 @@ pub(super) fn gap(scenario: &Scenario, extras: &ExtraFaults, case: &Case, draw: 
         return None;
     }
     let during = decide(3).pick(&case.schedule).filter(|_| decide(4).chance(0.7));
-    let (from, to) = during.map_or((Duration::ZERO, case.scenario.time), |timed| (timed.at, timed.end()));
-    let at = round(decide(5).between(from, to)).min(case.scenario.time);
+    let (from, to) = during.map_or((Duration::ZERO, case.scenario.duration), |timed| (timed.at, timed.end()));
+    let at = round(decide(5).between(from, to)).min(case.scenario.duration);
     // A duration that the user has set may be the longest outage that the target tolerates.
     let is_limited = plan.duration != Plan::default().duration && case.schedule.iter().any(|timed| spans(timed, at));
     Some(Gap { at, length: if is_limited { length.min(plan.duration) } else { length } })
@@ -58,15 +59,15 @@ fn spans(timed: &TimedFault, at: Duration) -> bool {
 pub(super) fn insert(case: &mut Case, Gap { at, length }: Gap, short: &Workload, draw: &Draw) {
     for timed in &mut case.schedule {
         if spans(timed, at) {
-            timed.lasts += length;
+            timed.duration += length;
         } else if timed.at >= at {
             timed.at += length;
         }
     }
     case.scenario.steps.iter_mut().filter(|step| step.at >= at).for_each(|step| step.at += length);
-    let before = case.scenario.time;
-    case.scenario.time += length;
-    let time = case.scenario.time;
+    let before = case.scenario.duration;
+    case.scenario.duration += length;
+    let time = case.scenario.duration;
     case.max_events *= (time.div_duration_f64(before).ceil() as u64).min(10);
     case.clocks.drift_ppm = (f64::from(case.clocks.drift_ppm) * DRIFT_TIME.div_duration_f64(time).min(1.0)) as u32;
 

@@ -302,7 +302,7 @@ impl Checker for Starved {
         "nothing"
     }
 
-    fn judge(&self, _: &Run<'_>, _: &Settings) -> Report {
+    fn check(&self, _: &Run<'_>, _: &Settings) -> Report {
         if self.1.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err() {
             return Report::valid(self.name(), "In time.");
         }

@@ -51,7 +51,7 @@ fn a_fault_outlasts_the_timeout_of_the_clients_and_ends_within_its_slot() {
         let slot = checklist.slot();
         assert!((Duration::from_secs(1)..=Duration::from_secs(duration)).contains(&slot), "{slot:?}");
         for (faults, index) in checklist.script(&checklist.experiments, Seed(1), &Default::default()).iter().zip(0..) {
-            assert_eq!(faults[0].lasts, Duration::from_millis(hold_ms));
+            assert_eq!(faults[0].duration, Duration::from_millis(hold_ms));
             assert!(slot * index < faults[0].at && faults[0].end() < slot * (index + 1), "{faults:?}");
         }
     }

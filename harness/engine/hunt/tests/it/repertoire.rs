@@ -16,7 +16,7 @@ fn only_faults_whose_worst_case_is_planned_are_aimed() {
     for (faults, expected) in [
         (
             "[partition, kill, pause]",
-            &[Kind::Partition, Kind::Delay, Kind::Crash, Kind::PowerLoss, Kind::Pause, Kind::SlowDisk][..],
+            &[Kind::Partition, Kind::Delay, Kind::Kill, Kind::PowerLoss, Kind::Pause, Kind::SlowDisk][..],
         ),
         ("[partition]", &[Kind::Partition, Kind::Delay]),
         ("{kinds: [partition], grudges: [leader-alone]}", &[]),

@@ -118,7 +118,7 @@ fn draws_stay_within_the_scenario_and_differ() {
             assert!(drawn.clients >= 1 && drawn.clients <= source.clients);
             assert!(drawn.workload.concurrency() <= source.workload.concurrency());
             assert!(drawn.workload.concurrency() >= drawn.clients.min(source.workload.concurrency()));
-            assert!(drawn.time <= source.time && drawn.time.as_secs_f64() >= 1.0);
+            assert!(drawn.duration <= source.duration && drawn.duration.as_secs_f64() >= 1.0);
             let free = |name| {
                 let mut options = source.target.options().iter();
                 options.any(|(option, value)| option.name == name && option.fixed_default().as_ref() == Some(value))

@@ -22,16 +22,19 @@ fn no_extras(_: &Scenario) -> ExtraFaults {
 }
 
 fn longest_fault(cases: &[Case]) -> Duration {
-    cases.iter().flat_map(|case| &case.schedule).map(|timed| timed.lasts).max().unwrap()
+    cases.iter().flat_map(|case| &case.schedule).map(|timed| timed.duration).max().unwrap()
 }
 
 #[test]
 fn a_few_runs_are_long_and_keep_the_limits_of_the_plan() {
     let all = cases_with("{target: paxos, duration: 30s}", no_extras);
-    let long = all.iter().filter(|case| case.scenario.time > Duration::from_secs(4)).count();
+    let long = all.iter().filter(|case| case.scenario.duration > Duration::from_secs(4)).count();
     assert!((SEEDS / 50..SEEDS / 8).contains(&long) && longest_fault(&all) > Duration::from_secs(20), "{long}");
     for Case { scenario, schedule, .. } in &all {
-        assert!(scenario.time <= Duration::from_secs(30) && schedule.iter().all(|timed| timed.end() <= scenario.time));
+        assert!(
+            scenario.duration <= Duration::from_secs(30)
+                && schedule.iter().all(|timed| timed.end() <= scenario.duration)
+        );
         assert!(schedule.windows(2).all(|pair| pair[0].end() <= pair[1].at), "{schedule:?}");
     }
     let limited = cases_with("{target: paxos, duration: 30s, faults: {kinds: [pause], duration: 1s}}", no_extras);
@@ -56,7 +59,7 @@ fn thresholds_and_value_sizes_vary_in_some_runs_unless_they_are_set() {
 fn wall_clocks_use_the_tolerance_of_the_target_and_no_more() {
     let mut widest = Duration::ZERO;
     for case in cases("{target: paxos, workload: lock}") {
-        let drift = case.scenario.time * case.clocks.drift_ppm / 1_000_000;
+        let drift = case.scenario.duration * case.clocks.drift_ppm / 1_000_000;
         let error = case.clocks.offset + drift + case.wall_clocks.map_or(Duration::ZERO, |wall| wall.offset);
         assert!(error * 2 <= case.scenario.target.options().duration("max_clock_offset"), "{case:?}");
         widest = widest.max(error);

@@ -70,7 +70,7 @@ impl ProgramExecutor<'_> {
             control.time_left().map_or(usize::MAX, |left| lock(&self.experience).affordable_rounds(slot, left));
         match base.obstacle_to_rounds() {
             None => affordable,
-            Some(_) => (base.time.div_duration_f64(slot) as usize).max(1),
+            Some(_) => (base.duration.div_duration_f64(slot) as usize).max(1),
         }
     }
 
@@ -111,7 +111,7 @@ impl ProgramExecutor<'_> {
         let time = slot * slots;
         match base.obstacle_to_rounds() {
             None => (time, Some(slot)),
-            Some(_) => (time.max(economy::min_length(base)).min(base.time), None),
+            Some(_) => (time.max(economy::min_length(base)).min(base.duration), None),
         }
     }
 }

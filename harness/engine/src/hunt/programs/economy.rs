@@ -34,7 +34,7 @@ pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scena
     let (mut scenario, decide) = (without_service_limits(scenario), |topic: &str| seed.derive(topic).decide(&[0]));
     // The nodes outside the quorum are killed or isolated, so the scenario must allow both.
     let may_heal_quorum = scenario.target.quorum().is_some()
-        && [Kind::Crash, Kind::Partition].iter().all(|kind| scenario.fault_kinds().contains(kind));
+        && [Kind::Kill, Kind::Partition].iter().all(|kind| scenario.fault_kinds().contains(kind));
     let limits = &mut scenario.limits;
     if limits.heal.is_none() && may_heal_quorum && decide("heal").chance(tuning.quorum_share) {
         limits.heal = Some(Heal::Quorum);
@@ -91,13 +91,13 @@ pub(super) fn length(scenario: &Scenario, failover: Duration, seed: Seed, tuning
     let length = whole_millis(failover.mul_f64(
         seed.derive("length").decide(&[0]).log_uniform(tuning.min_length.max(1.0), tuning.max_length.max(1.0)),
     ));
-    length.max(min_length(scenario)).min(scenario.time)
+    length.max(min_length(scenario)).min(scenario.duration)
 }
 
 pub(super) fn min_length(scenario: &Scenario) -> Duration {
     match () {
-        () if !scenario.steps.is_empty() => scenario.time,
-        () if scenario.workload.has_own_pace() => whole_millis(scenario.time / 2).max(MIN_TIME),
+        () if !scenario.steps.is_empty() => scenario.duration,
+        () if scenario.workload.has_own_pace() => whole_millis(scenario.duration / 2).max(MIN_TIME),
         () => MIN_TIME,
     }
 }
@@ -120,6 +120,6 @@ pub(super) fn compress(mut plan: Plan, failover: Duration, seed: Seed) -> Plan {
 pub(super) fn relative_cost(scenario: &Scenario, plan: &Plan, tuning: &Tuning) -> f64 {
     let is_fixed = scenario.workload.has_own_pace() || !scenario.steps.is_empty();
     let rate = if is_fixed { 0.0 } else { scenario.workload.rate().unwrap_or(UNLIMITED_RATE) };
-    let time = (plan.duration * 3).max(min_length(scenario)).min(scenario.time);
-    scenario.time.div_duration_f64(time) * (IDLE_COST + rate) / (IDLE_COST + rate.min(tuning.max_rate / 2.0))
+    let time = (plan.duration * 3).max(min_length(scenario)).min(scenario.duration);
+    scenario.duration.div_duration_f64(time) * (IDLE_COST + rate) / (IDLE_COST + rate.min(tuning.max_rate / 2.0))
 }

@@ -133,7 +133,7 @@ impl<'a> ProgramExecutor<'a> {
             if TrialKey::new(Purpose::Search, &self.scenario(&origin), 0) != *trial {
                 let run = outcome.run.as_ref().and_then(|name| self.opened().0.hunted_run(name));
                 let stored = run.and_then(|run| scenario::stored(self.engine, &run).ok());
-                let unknown = || Recipe::new(trial.seed, self.swarm.base.time, Vec::new());
+                let unknown = || Recipe::new(trial.seed, self.swarm.base.duration, Vec::new());
                 origin = Origin::Derived(Arc::new(stored.as_ref().map_or_else(unknown, recipe_of)));
             }
             outcome.result(origin, None)
@@ -146,7 +146,7 @@ impl<'a> ProgramExecutor<'a> {
 
     /// The limit on a run for which there is no other.
     fn default_limit(&self, scenario: &Scenario) -> Option<Duration> {
-        (self.swarm.is_simulated && self.request.options.time.is_none()).then(|| default_run_limit(scenario.time))
+        (self.swarm.is_simulated && self.request.options.time.is_none()).then(|| default_run_limit(scenario.duration))
     }
 
     pub(super) fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
@@ -242,7 +242,7 @@ impl Worker for &ProgramExecutor<'_> {
         let run = |origin: Origin| Vec::from_iter(self.run(origin, control));
         let results = match task {
             Task::Run(origin) => run(origin.clone()),
-            Task::WithoutFaults => run(derived(Recipe::new(control.seed.0, self.swarm.base.time, Vec::new()))),
+            Task::WithoutFaults => run(derived(Recipe::new(control.seed.0, self.swarm.base.duration, Vec::new()))),
             Task::Checklist(experiments) => self.run_experiments(experiments, control),
             Task::Repeat(recipe) => run(derived(self.fitted(recipe, control))),
             Task::Fresh(_) => run(self.informed(control).map_or(Origin::Seed(control.seed.0), derived)),
@@ -328,7 +328,7 @@ impl HuntExecutor for ProgramExecutor<'_> {
     }
 
     fn empty_totals(&self) -> Totals {
-        let faults = self.swarm.kinds().into_iter().map(|kind| (kind.standard_name().into(), 0)).collect();
+        let faults = self.swarm.kinds().into_iter().map(|kind| (kind.name().into(), 0)).collect();
         Totals {
             marks: self.swarm.base.log_patterns.marks.iter().map(|(name, _)| (name.into(), 0)).collect(),
             scope: crate::assemble::project_tests(&self.swarm.base)

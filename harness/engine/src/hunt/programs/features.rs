@@ -193,8 +193,8 @@ impl<'a> Reader<'a> {
             return;
         }
         let role = match report.leads {
-            true => Some(TriggerRole::Primary),
-            false => report.role.as_deref().and_then(TriggerRole::named),
+            true => Some(TriggerRole::Leader),
+            false => report.role.as_deref().and_then(|role| TriggerRole::from_report(role, false)),
         };
         if let Some(role) = role.filter(|role| role.fits(self.has_leader) && !self.clock.is_startup(time)) {
             self.add(time, &report.node, EventClass::Role(role));
@@ -218,7 +218,7 @@ impl<'a> Reader<'a> {
         self.first_fault.get_or_insert(time);
         let Some(leader) = self.leader else { return };
         let stops =
-            matches!(Kind::named(&fault.kind), Some(Kind::Partition | Kind::Crash | Kind::Pause | Kind::PowerLoss));
+            matches!(Kind::named(&fault.kind), Some(Kind::Partition | Kind::Kill | Kind::Pause | Kind::PowerLoss));
         if stops && (fault.hosts.contains(leader) || fault.links.iter().any(|(from, _)| from == leader)) {
             self.fault_on_leader.get_or_insert((fault.fault, time));
         }

@@ -277,12 +277,11 @@ fn examine<T>(
     let report = violation.and_then(|violation| checked.results.reports.get(violation.report));
     // A failure to recover has no report, and the report of the logs may cover several findings.
     let failed = outcome.showing(anomaly)?;
-    let report = report
-        .cloned()
-        .unwrap_or_else(|| Report { class: Some(failed.class), ..Report::invalid(&anomaly.checker, "") });
+    let mut report = report.cloned().unwrap_or_else(|| Report::invalid(&anomaly.checker, "").with_class(failed.class));
     let run = checked.run()?;
     let time = violation.and_then(|violation| check::violation_time(&run.faults, violation));
-    Some(read(&checked, &run, &Report { summary: failed.summary.clone(), ..report }, time))
+    report.summary.clone_from(&failed.summary);
+    Some(read(&checked, &run, &report, time))
 }
 
 /// Adds the explanation and the steps of a finding's run, and gives all its texts the user's paths and no credentials.
@@ -311,7 +310,7 @@ fn describe_size(scenario: &Scenario, outcome: &RunOutcome) -> String {
     let counts = [(faults, "fault"), (nodes.into(), "node"), (clients, "client"), (operations, "operation")];
     let length = match scenario.rounds() {
         rounds if rounds.count() > 1 => format!("{} rounds of {}", rounds.count(), format_duration(rounds.length)),
-        _ => format_duration(scenario.time),
+        _ => format_duration(scenario.duration),
     };
     format!("{} in {length}", counts.map(|(count, noun)| text::count(count, noun)).join(", "))
 }
@@ -331,8 +330,8 @@ fn size(scenario: &Scenario, outcome: &RunOutcome) -> CaseSize {
 pub(super) fn describe_schedule(scenario: &Scenario) -> Vec<String> {
     let mut lines = Vec::new();
     for timed in schedule(scenario) {
-        if scenario.workload.runs_single_test() && timed.at.is_zero() && timed.lasts >= scenario.time {
-            lines.push(format!("during the test: {:#}", timed.fault));
+        if scenario.workload.runs_single_test() && timed.at.is_zero() && timed.duration >= scenario.duration {
+            lines.push(format!("during the test: {}", timed.fault));
         } else {
             lines.push(describe_fault(&timed));
         }
@@ -344,9 +343,10 @@ pub(super) fn describe_fault(timed: &TimedFault) -> String {
     let start = match &timed.when {
         None if timed.at.is_zero() => "at the start".into(),
         None => format!("at {}", text::span(timed.at)),
-        Some(trigger) if timed.at.is_zero() => format!("{trigger:#},"),
-        Some(trigger) => format!("{trigger:#}, after {},", text::span(timed.at)),
+        Some(trigger) if timed.at.is_zero() => format!("{trigger},"),
+        Some(trigger) => format!("{trigger}, after {},", text::span(timed.at)),
     };
-    let duration = if timed.lasts.is_zero() { String::new() } else { format!(" for {}", text::span(timed.lasts)) };
-    format!("{}: {:#}", (start + &duration).trim_end_matches(','), timed.fault)
+    let duration =
+        if timed.duration.is_zero() { String::new() } else { format!(" for {}", text::span(timed.duration)) };
+    format!("{}: {}", (start + &duration).trim_end_matches(','), timed.fault)
 }

@@ -298,7 +298,7 @@ fn describe_replacements(findings: &Findings) -> Vec<String> {
     }
     let mut lines = vec!["The event of a trigger no longer occurs, so other events were tried:".to_owned()];
     for (fault, trigger) in replacements.iter().take(MAX_LISTED) {
-        lines.push(format!("  fault {fault} {trigger:#}"));
+        lines.push(format!("  fault {fault} {trigger}"));
     }
     if replacements.len() > MAX_LISTED {
         lines.push(format!("  and {} more", replacements.len() - MAX_LISTED));

@@ -26,7 +26,7 @@ pub(super) fn kinds(engine: &Engine, scenario: &Scenario) -> Result<Vec<Kind>, F
     let cuts = plan.kinds.contains(&Kind::Partition)
         && plan.port.is_none()
         && all_grudges.iter().all(|grudge| plan.grudges.contains(grudge));
-    let kills = plan.kinds.contains(&Kind::Crash) && plan.crash.contains(&Selector::All);
+    let kills = plan.kinds.contains(&Kind::Kill) && plan.kill.contains(&Selector::All);
     let implied = [
         (Kind::LostReply, cuts),
         (Kind::Failover, cuts && kills),

@@ -129,6 +129,6 @@ impl Landmarks {
 
     /// The time at which the last of `faults` was healed.
     pub(super) fn last_heal(&self, faults: &[TimedFault]) -> Duration {
-        faults.iter().filter_map(|timed| Some(self.start(timed)? + timed.lasts)).max().unwrap_or_default()
+        faults.iter().filter_map(|timed| Some(self.start(timed)? + timed.duration)).max().unwrap_or_default()
     }
 }

@@ -2,7 +2,7 @@
 
 use duress_checker_api::evidence::{CausalLink, Evidence};
 use duress_checker_api::text::{between, without_numbers};
-use duress_checker_api::{Examination, Obligation, Run};
+use duress_checker_api::{Obligation, Report, Run};
 use duress_core::history::{Event, EventKind, Host, Outcome, Phase};
 use duress_fault::Kind;
 use duress_health::liveness::{self, Diagnosis};
@@ -20,7 +20,7 @@ pub(super) fn examine(
     history: &Run<'_>,
     scenario: &Scenario,
     control: &dyn Fn() -> BatchRun,
-) -> Option<Examination> {
+) -> Option<Report> {
     let (directory, checked) = (run.directory.as_ref()?, run.outcome.as_ref().ok()?);
     // A target that never served may only be misconfigured, unless a fault in its start-up makes the difference.
     let has_served = history.operations.iter().any(|operation| operation.outcome == Outcome::Ok)
@@ -54,7 +54,7 @@ pub(super) fn examine(
         let heavy_work = || liveness::heavy_work(history).filter(|_| works_less(control(), history));
         repetition.map(|(diagnosis, _)| diagnosis).or_else(heavy_work)?
     };
-    let mut outage = Examination::silent(Property::Unavailable.name());
+    let mut outage = Report::silent(Property::Unavailable.name());
     let consequence = (Property::Unavailable.name(), signature.as_str());
     if let Some(crash) = crashes::repeating(history) {
         outage = outage.with_link(CausalLink::new((crashes::NAME, &crash), consequence));

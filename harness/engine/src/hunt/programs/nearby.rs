@@ -70,7 +70,7 @@ impl Neighbourhood {
             for timed in faults.iter_mut() {
                 let Some(preemption) = preemption_mut(timed) else { continue };
                 *preemption = preemption.widened();
-                timed.lasts = timed.lasts.max(repro.time.saturating_sub(timed.at));
+                timed.duration = timed.duration.max(repro.duration.saturating_sub(timed.at));
             }
         }
         Neighbourhood { scenario, anomaly: anomaly.clone(), situation }
@@ -87,8 +87,8 @@ impl Neighbourhood {
             return reseeded;
         }
         let mut neighbour = Neighbour::new(first, number);
-        let extra_time = if repro.faults == Faults::None { EXTRA_TIME.min(repro.time / 4) } else { EXTRA_TIME };
-        let mut scenario = Scenario { time: whole_millis(repro.time + extra_time), ..reseeded.clone() };
+        let extra_time = if repro.faults == Faults::None { EXTRA_TIME.min(repro.duration / 4) } else { EXTRA_TIME };
+        let mut scenario = Scenario { duration: whole_millis(repro.duration + extra_time), ..reseeded.clone() };
         if let Faults::Scripted(faults) = &repro.faults {
             if !repro.steps.is_empty() || repro.rounds().count() > 1 {
                 neighbour.delay = Duration::ZERO;
@@ -101,7 +101,7 @@ impl Neighbourhood {
                 faults.iter_mut().for_each(extend_timeout);
             }
             scenario.faults = Faults::Scripted(faults);
-            scenario.time += neighbour.delay;
+            scenario.duration += neighbour.delay;
         }
         // More load could be the cause of a failure to recover.
         if neighbour.has_load && property != Property::Unavailable {

@@ -119,9 +119,9 @@ impl RunOutcome {
             // A simulated run makes the same choices again.
             let faults =
                 if self.simulation.is_some() { schedule(scenario) } else { pinned(scenario, &self.injections) };
-            let recipe = Recipe::new(origin.seed(), scenario.time, faults).in_rounds(scenario.limits.round);
+            let recipe = Recipe::new(origin.seed(), scenario.duration, faults).in_rounds(scenario.limits.round);
             // Nothing branches from the case. The corpus prefers the shortest one for each feature.
-            let moment = Moment { at: Duration::ZERO, events: scenario.time.as_millis() as u64 };
+            let moment = Moment { at: Duration::ZERO, events: scenario.duration.as_millis() as u64 };
             (Arc::new(recipe), self.features.reached.iter().map(|feature| (*feature, moment)).collect())
         });
         let kept = self.run.clone().map(|name| KeptRun::Directory { name, has_data: self.has_data });
@@ -150,7 +150,7 @@ impl RunOutcome {
             measured.marks.entry(name.into()).or_insert((*is_reached).into());
         }
         for kind in self.injections.iter().filter_map(|injection| Kind::named(&injection.event.kind)) {
-            *measured.faults.entry(kind.standard_name().into()).or_default() += 1;
+            *measured.faults.entry(kind.name().into()).or_default() += 1;
         }
         result
     }

@@ -56,7 +56,7 @@ pub(super) fn pinned(scenario: &Scenario, injected: &[Injection]) -> Vec<TimedFa
     let nodes = scenario.node_names();
     let pin = |mut timed: TimedFault| {
         pin_victims(&mut timed, injected, &nodes);
-        TimedFault { at: whole_millis(timed.at), lasts: whole_millis(timed.lasts), ..timed }
+        TimedFault { at: whole_millis(timed.at), duration: whole_millis(timed.duration), ..timed }
     };
     schedule(scenario).into_iter().map(pin).collect()
 }
@@ -79,9 +79,9 @@ pub(super) fn follow_leader(timed: &mut TimedFault, injected: &[Injection], node
         Fault::Hosts { selector, .. } | Fault::Admin { selector, .. }
             if event.hosts == std::slice::from_ref(leader) =>
         {
-            *selector = Selector::Primary;
+            *selector = Selector::Leader;
         }
-        Fault::Links { grudge, .. } if isolates(event, leader, nodes) => *grudge = Grudge::PrimaryAlone,
+        Fault::Links { grudge, .. } if isolates(event, leader, nodes) => *grudge = Grudge::LeaderAlone,
         _ => {}
     }
 }
@@ -89,7 +89,7 @@ pub(super) fn follow_leader(timed: &mut TimedFault, injected: &[Injection], node
 fn is_random(fault: &Fault) -> bool {
     let is_explicit = |grudge: &Grudge| matches!(grudge, Grudge::Links { .. } | Grudge::Between { .. });
     matches!(fault.selector(), Some(Selector::One | Selector::Minority | Selector::Majority))
-        || fault.grudge().is_some_and(|grudge| !grudge.needs_primary() && !is_explicit(grudge))
+        || fault.grudge().is_some_and(|grudge| !grudge.needs_leader() && !is_explicit(grudge))
 }
 
 /// Whether a fault hit exactly the links between `node` and all other nodes.

@@ -195,7 +195,7 @@ impl RaceSearch {
     pub(super) fn draw(&mut self, scenario: &Scenario, seed: u64) -> Recipe {
         let choices = Seed(seed).derive("races");
         let (time, mut faults) = if scenario.workload.runs_single_test() {
-            (scenario.time, self.faults_of_test(scenario.time, choices))
+            (scenario.duration, self.faults_of_test(scenario.duration, choices))
         } else {
             self.faults_under_load(scenario, choices)
         };
@@ -230,7 +230,7 @@ impl RaceSearch {
     /// The length of a run, and its faults.
     fn faults_under_load(&mut self, scenario: &Scenario, choices: Seed) -> (Duration, Vec<TimedFault>) {
         let interval = Duration::from_secs_f64(1.0 / rate(scenario));
-        let time = whole_millis(interval.mul_f64(OPERATIONS)).max(economy::min_length(scenario)).min(scenario.time);
+        let time = whole_millis(interval.mul_f64(OPERATIONS)).max(economy::min_length(scenario)).min(scenario.duration);
         let shortest = time / (MAX_FAULTS / FAULTS_AT_ONCE) as u32;
         let duration = whole_millis(interval.mul_f64(OPERATIONS_PER_FAULT).max(shortest)).min(time);
         let slots = time.div_duration_f64(duration) as usize;

@@ -141,7 +141,7 @@ impl Severity {
 /// The time from the last heal to the end of the main phase.
 fn quiet_time(scenario: &Scenario, landmarks: &Landmarks) -> Duration {
     let Candidate { scenario, faults } = Candidate::new(scenario, landmarks);
-    scenario.time.saturating_sub(landmarks.last_heal(&faults))
+    scenario.duration.saturating_sub(landmarks.last_heal(&faults))
 }
 
 /// The properties of the original run that a smaller one must keep, in order to be the same finding.

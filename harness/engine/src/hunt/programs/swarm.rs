@@ -62,7 +62,8 @@ fn reparse(scenario: &Scenario, overrides: &[Override], plugins: &PluginCatalog<
 
 /// The seed, the length and the faults of a scenario.
 pub(super) fn recipe_of(scenario: &Scenario) -> Recipe {
-    Recipe::new(scenario.seed.unwrap_or_default(), scenario.time, schedule(scenario)).in_rounds(scenario.limits.round)
+    Recipe::new(scenario.seed.unwrap_or_default(), scenario.duration, schedule(scenario))
+        .in_rounds(scenario.limits.round)
 }
 
 /// A script of these faults.
@@ -81,7 +82,7 @@ pub(super) fn in_order(faults: Vec<TimedFault>) -> Faults {
         }
         TimedFault {
             when: timed.when,
-            ..TimedFault::new(number, truncate(timed.at), truncate(timed.lasts), timed.fault)
+            ..TimedFault::new(number, truncate(timed.at), truncate(timed.duration), timed.fault)
         }
     };
     if faults.is_empty() { Faults::None } else { Faults::Scripted(faults.into_iter().zip(1..).map(renumber).collect()) }
@@ -223,7 +224,7 @@ impl Swarm {
 
     /// The faults and the length of a seed's run.
     fn faults_of(&self, seed: u64) -> (Faults, Duration) {
-        let (choices, time) = (Seed(seed).derive("swarm"), self.base.time);
+        let (choices, time) = (Seed(seed).derive("swarm"), self.base.duration);
         let round = self.base.rounds().length;
         match (&self.base.faults, &self.extra) {
             (Faults::Planned(plan), _) if self.is_simulated => {
@@ -300,7 +301,7 @@ impl Swarm {
         settings: &[Override],
         plugins: &PluginCatalog<'_>,
     ) -> Option<Scenario> {
-        let mut scenario = Scenario { faults, time, ..loaded };
+        let mut scenario = Scenario { faults, duration: time, ..loaded };
         scenario.limits.round = round.filter(|round| *round < time);
         scenario.steps.retain(|step| step.at < time);
         // Healing only a quorum injects faults of its own.

@@ -122,12 +122,12 @@ fn rounds_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
             let (single, long) =
                 (swarm.draw(seed, plugins), swarm.scenario(&Origin::Derived(recipes[0].clone()), plugins));
             assert_eq!(
-                (&long.faults, long.limits.round, long.time),
-                (&single.faults, Some(single.time), single.time * 4)
+                (&long.faults, long.limits.round, long.duration),
+                (&single.faults, Some(single.duration), single.duration * 4)
             );
             assert!(schedule(&long).windows(2).all(|pair| pair[0].end() <= pair[1].at), "{}", long.to_yaml());
             let rounds = long.rounds().split(&schedule(&long));
-            assert!(rounds.iter().all(|faults| faults.last().is_some_and(|last| last.end() <= single.time)));
+            assert!(rounds.iter().all(|faults| faults.last().is_some_and(|last| last.end() <= single.duration)));
             counted += 1;
         }
         assert!(counted >= 10, "{counted}");
@@ -145,7 +145,7 @@ fn simulated_runs_are_light_and_dense_within_the_plan() {
     let swarm = simulated("[partition, kill, power-loss]");
     let runs: Vec<Scenario> = (0..40).map(|seed| swarm.draw(seed, &plugins())).collect();
     let share = |test: &dyn Fn(&Scenario) -> bool| runs.iter().filter(|run| test(run)).count() * 100 / runs.len();
-    assert_eq!(share(&|run| run.workload.rate() <= Some(50.0) && run.time < Duration::from_secs(30)), 100);
+    assert_eq!(share(&|run| run.workload.rate() <= Some(50.0) && run.duration < Duration::from_secs(30)), 100);
     assert_eq!(share(&|run| kinds(run).iter().all(|kind| swarm.kinds().contains(kind))), 100);
     assert!(share(&|run| schedule(run).iter().any(|timed| timed.when.is_some())) > 25);
     assert_eq!(swarm.rejected.get(), None);
@@ -187,7 +187,7 @@ fn most_simulated_runs_have_one_of_several_workloads() {
 
 /// Loses data in every third run with a kill and a pause. A kill alone causes another anomaly.
 fn flaky(scenario: &Scenario, earlier: usize) -> &'static str {
-    match [Kind::Crash, Kind::Pause].map(|kind| kinds(scenario).contains(&kind)) {
+    match [Kind::Kill, Kind::Pause].map(|kind| kinds(scenario).contains(&kind)) {
         [true, true] if earlier % 3 == 2 => "lost",
         [true, false] => "stale",
         _ => "valid",
@@ -198,14 +198,14 @@ fn flaky(scenario: &Scenario, earlier: usize) -> &'static str {
 fn a_flaky_failure_shrinks_only_with_enough_tries() {
     let (shrunk, rate) = FakeCluster::new(flaky).shrink(3);
     assert_eq!((schedule(&shrunk.scenario).len(), shrunk.complete, rate), (2, true, (3, 9)));
-    assert_eq!(kinds(&shrunk.scenario), [Kind::Crash, Kind::Pause].into());
+    assert_eq!(kinds(&shrunk.scenario), [Kind::Kill, Kind::Pause].into());
     assert_eq!(schedule(&FakeCluster::new(flaky).shrink(2).0.scenario).len(), 8);
 }
 
 #[test]
 fn a_failure_that_needs_no_fault_keeps_none() {
     let (shrunk, rate) = FakeCluster::new(|_, _| "lost").shrink(3);
-    assert_eq!((schedule(&shrunk.scenario).len(), shrunk.scenario.time.as_secs(), rate), (0, 3, (9, 9)));
+    assert_eq!((schedule(&shrunk.scenario).len(), shrunk.scenario.duration.as_secs(), rate), (0, 3, (9, 9)));
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn seeds_draw_every_subset_of_the_kinds() {
     };
     assert_eq!(subsets("[kill]").len(), 7);
     let scripted = subsets("[{at: 1s, duration: 1s, kill: n1}]");
-    assert!(scripted.len() == 3 && scripted.iter().all(|kinds| kinds.contains(&Kind::Crash)), "{scripted:?}");
+    assert!(scripted.len() == 3 && scripted.iter().all(|kinds| kinds.contains(&Kind::Kill)), "{scripted:?}");
 }
 
 #[test]
@@ -256,11 +256,11 @@ fn nearby_runs_vary_seeds_times_and_load_but_not_the_order_of_faults() {
 #[test]
 fn random_victims_become_names_or_the_leader() {
     let n2 = Selector::Names(vec!["n2".into()]);
-    for (selector, leader, expected) in [("one", "n2", &Selector::Primary), ("one", "n1", &n2), ("n2", "n2", &n2)] {
-        let (kind, hosts) = ("crash".into(), vec!["n2".into()]);
+    for (selector, leader, expected) in [("one", "n2", &Selector::Leader), ("one", "n1", &n2), ("n2", "n2", &n2)] {
+        let (kind, hosts) = ("kill".into(), vec!["n2".into()]);
         let event = FaultEvent { fault: 1, stage: Stage::Start, kind, what: String::new(), hosts, links: vec![] };
         let scenario = scenario(&format!("[{{at: 1s, duration: 1s, kill: {selector}}}]"));
         let faults = pinned(&scenario, &[Injection { event, leader: Some(leader.into()) }]);
-        assert_eq!(faults[0].fault, Fault::crash(expected.clone()));
+        assert_eq!(faults[0].fault, Fault::kill(expected.clone()));
     }
 }

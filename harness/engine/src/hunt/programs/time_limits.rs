@@ -36,7 +36,7 @@ impl ProgramExecutor<'_> {
             let finding = shrinking.saturating_add(RUN_ALLOWANCE.saturating_mul(reruns));
             return Overtime { search: GRACE + MAX_REPETITION, finding };
         }
-        let run = scenario.target.facts().ready + scenario.time + scenario.limits.recovery + RUN_ALLOWANCE;
+        let run = scenario.target.facts().ready + scenario.duration + scenario.limits.recovery + RUN_ALLOWANCE;
         // The first seed and its run as written start even after the limit.
         Overtime { search: run * 2, finding: shrink.saturating_add(run.saturating_mul(reruns)) }
     }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use duress_core::history::{Host, kills};
 use duress_explain::calls_before_fault;
-use duress_fault::{Kind, ProgramEvent, Trigger};
+use duress_fault::{ProgramEvent, Trigger};
 use duress_hunt::{Anomaly, Purpose};
 use duress_program_sim_api::{MovedTrap, SimulationOptions};
 use duress_stream::{FaultWindow, FileCall, WindowEdge};
@@ -70,7 +70,7 @@ impl ProgramExecutor<'_> {
         if start == WindowEdge::Beyond(0) && end == WindowEdge::Beyond(0) {
             return None;
         }
-        let window = FaultWindow { fault: Kind::standardize(&fault.kind).into(), start, end };
+        let window = FaultWindow { fault: fault.kind.as_str().into(), start, end };
         files::write_json(&directory.path().join(event_stream::WINDOW_FILE), &window).ok()
     }
 }

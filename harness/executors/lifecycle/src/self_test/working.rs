@@ -61,7 +61,7 @@ enum State {
 fn is_variant(op: &Op) -> bool {
     match op.f {
         Function::Write => op.value.is_nil(),
-        Function::Txn => stored_keys::written_ref(op.into()).next().is_none(),
+        Function::Txn => stored_keys::written(op).next().is_none(),
         _ => false,
     }
 }

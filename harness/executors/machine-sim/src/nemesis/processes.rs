@@ -37,7 +37,7 @@ impl ActiveRun<'_> {
                 let dies = self.plan.config.seed.derive("nemesis").decide(&[fault, u64::from(node), 0]);
                 if dies.chance(0.75) {
                     let duration = self.plan.config.schedule.iter().find(|timed| timed.number == fault);
-                    let duration = nanos(duration.map_or(Duration::ZERO, |timed| timed.lasts));
+                    let duration = nanos(duration.map_or(Duration::ZERO, |timed| timed.duration));
                     let when = self.plan.config.seed.derive("nemesis").decide(&[fault, u64::from(node), 1]);
                     self.after(when.below(duration.max(1)), Event::FaultTick { fault, host: node });
                 }

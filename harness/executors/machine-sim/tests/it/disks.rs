@@ -13,8 +13,8 @@ const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
-fn timed(number: u64, at: u64, lasts: u64, selector: Selector, effect: HostFault) -> TimedFault {
-    TimedFault::new(number, ms(at), ms(lasts), Fault::Hosts { selector, effect })
+fn timed(number: u64, at: u64, duration: u64, selector: Selector, effect: HostFault) -> TimedFault {
+    TimedFault::new(number, ms(at), ms(duration), Fault::Hosts { selector, effect })
 }
 
 fn run(seed: u64, nodes: usize, schedule: Vec<TimedFault>) -> (SimRun, Results) {

@@ -116,7 +116,7 @@ fn link_faults_reduce_throughput() {
     ] {
         let served: usize = (0..5)
             .map(|seed| {
-                served(&paxos_run(&plan(seed, Transport::Stream, vec![link_fault(Grudge::PrimaryAlone, effect)])))
+                served(&paxos_run(&plan(seed, Transport::Stream, vec![link_fault(Grudge::LeaderAlone, effect)])))
             })
             .sum();
         assert!(served < baseline * 9 / 10, "{effect}: {served} operations, and {baseline} without");

@@ -17,8 +17,8 @@ fn n1() -> Selector {
     Selector::Names(vec!["n1".into()])
 }
 
-fn on(selector: Selector, effect: HostFault, at: Duration, lasts: Duration) -> TimedFault {
-    TimedFault::new(1, at, lasts, Fault::Hosts { selector, effect })
+fn on(selector: Selector, effect: HostFault, at: Duration, duration: Duration) -> TimedFault {
+    TimedFault::new(1, at, duration, Fault::Hosts { selector, effect })
 }
 
 /// A run of three Paxos nodes for two seconds under these faults, which must be valid.
@@ -78,7 +78,7 @@ fn memory_limit_kills_in_some_runs() {
     let mut deaths = [0; 2];
     for seed in 0..40 {
         let effect = HostFault::Memory { headroom: 1 << 20 };
-        let run = run(seed, vec![on(Selector::Primary, effect, 500 * MS, 400 * MS)]);
+        let run = run(seed, vec![on(Selector::Leader, effect, 500 * MS, 400 * MS)]);
         let end = evidence(&run, 1, Stage::End);
         let died: f64 = end.measured.values().sum();
         deaths[died as usize] += 1;
@@ -100,7 +100,7 @@ fn descriptor_limit_blocks_only_new_connections() {
     let cut = Fault::Links { grudge, clients: Sides::Stay, effect: LinkFault::Cut, port: None };
     let cut = TimedFault::new(2, from, 1500 * MS, cut);
     let both = run(vec![none, cut.clone()]);
-    let healed = from + cut.lasts + 200 * MS;
+    let healed = from + cut.duration + 200 * MS;
     assert_eq!(succeeded(&both, healed, to), 0, "no node can reconnect");
     assert!(succeeded(&both, to + 300 * MS, 4000 * MS) > 100, "nodes reconnect when descriptors are available");
     assert!(succeeded(&run(vec![cut]), healed, to) > 100, "the partition alone does not cause the outage");

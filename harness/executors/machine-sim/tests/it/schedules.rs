@@ -20,8 +20,8 @@ fn plan(seed: u64, nodes: usize) -> SimPlan {
     SimPlan::new(nodes, 3, Duration::from_secs(5), Seed(seed))
 }
 
-fn timed(number: u64, at: u64, lasts: u64, fault: Fault, when: Option<Trigger>) -> TimedFault {
-    TimedFault { when, ..TimedFault::new(number, ms(at), ms(lasts), fault) }
+fn timed(number: u64, at: u64, duration: u64, fault: Fault, when: Option<Trigger>) -> TimedFault {
+    TimedFault { when, ..TimedFault::new(number, ms(at), ms(duration), fault) }
 }
 
 fn paxos_run(plan: &SimPlan) -> SimRun {
@@ -52,8 +52,8 @@ fn triggered_fault_starts_on_time() {
     for seed in 0..20 {
         let mut plan = plan(seed, 3);
         plan.config.schedule = vec![
-            timed(1, 1000, 1000, Fault::crash(Selector::Primary), None),
-            timed(2, 30, 500, Grudge::PrimaryAlone.into(), becomes(TriggerRole::Primary, 1)),
+            timed(1, 1000, 1000, Fault::kill(Selector::Leader), None),
+            timed(2, 30, 500, Grudge::LeaderAlone.into(), becomes(TriggerRole::Leader, 1)),
             timed(
                 3,
                 0,
@@ -79,7 +79,7 @@ fn triggered_fault_starts_on_time() {
 #[test]
 fn operations_are_counted_from_the_beginning_of_the_main_phase() {
     let mut plan = plan(3, 3);
-    plan.config.schedule = vec![timed(1, 0, 300, Fault::crash(Selector::One), Some(Trigger::Operations(40)))];
+    plan.config.schedule = vec![timed(1, 0, 300, Fault::kill(Selector::One), Some(Trigger::Operations(40)))];
     let run = paxos_run(&plan);
     let start = time_of(&run, 1, Stage::Start).expect("the fault is injected");
     let ended = |event: &&Event| matches!(event.kind, EventKind::Complete(_)) && event.time.0 <= start;
@@ -91,12 +91,12 @@ fn unfired_trigger_leaves_fault_unverified() {
     let mut plan = plan(1, 3);
     plan.config.schedule = vec![
         timed(1, 1000, 500, Fault::pause(Selector::One), None),
-        timed(2, 0, 500, Fault::crash(Selector::One), becomes(TriggerRole::Down, 1)),
+        timed(2, 0, 500, Fault::kill(Selector::One), becomes(TriggerRole::Down, 1)),
         timed(
             3,
             4900,
             500,
-            Fault::crash(Selector::One),
+            Fault::kill(Selector::One),
             Some(Trigger::Faults { numbers: [1].into(), transition: FaultTransition::Starts }),
         ),
     ];
@@ -128,20 +128,20 @@ fn a_fault_that_the_run_never_reaches_makes_it_unknown() {
     plan.config.max_operations = 20;
     plan.config.schedule = vec![timed(1, 0, 1, Fault::pause(Selector::One), None)];
     let without = paxos_run(&plan);
-    plan.config.schedule.push(timed(2, 4000, 500, Fault::crash(Selector::One), None));
+    plan.config.schedule.push(timed(2, 4000, 500, Fault::kill(Selector::One), None));
     let run = paxos_run(&plan);
     assert_eq!(run.trace_hash, without.trace_hash);
     let results = check_run(&run, &register_options(), true);
     let report = results.reports.iter().find(|report| report.checker == "faults-proven").expect("the checker ran");
     assert_eq!(report.verdict, Verdict::Unknown);
-    assert_eq!(report.coverage()[0].to_string(), "1 of 2 faults injected");
+    assert_eq!(report.coverage[0].to_string(), "1 of 2 faults injected");
 }
 
 #[test]
 fn leaving_out_a_triggered_fault_leaves_the_others_alone() {
     let mut plan = plan(8, 5);
     plan.config.schedule = vec![
-        timed(1, 1000, 800, Fault::crash(Selector::Primary), None),
+        timed(1, 1000, 800, Fault::kill(Selector::Leader), None),
         timed(2, 4000, 500, Grudge::Halves.into(), None),
         timed(3, 3800, 100, Fault::pause(Selector::One), becomes(TriggerRole::Down, 1)),
     ];
@@ -217,7 +217,7 @@ fn duelling_proposers_are_unavailable() {
         let mut plan = plan(seed, 5);
         plan.config.heal_first = Some(3);
         plan.config.recovery = Duration::from_secs(10);
-        plan.config.schedule = vec![timed(1, 1000, 1000, Fault::crash(Selector::All), None)];
+        plan.config.schedule = vec![timed(1, 1000, 1000, Fault::kill(Selector::All), None)];
         let config = paxos::Config { bug: Some(Bug::DuellingProposers), ..paxos_config(seed, 5) };
         let run = paxos_cluster().run(&plan, &config, &mut *registers(&plan, 100));
         match &run.ended {
@@ -239,8 +239,8 @@ fn isolating_new_primary_loses_only_unreplicated_writes() {
         let mut plan = SimPlan::new(3, 2, Duration::from_secs(9), Seed(seed));
         plan.config.concurrency = 8;
         plan.config.schedule = vec![
-            timed(1, 2000, 1500, Fault::crash(Selector::Primary), None),
-            timed(2, 200, 2000, Grudge::PrimaryAlone.into(), becomes(TriggerRole::Primary, 1)),
+            timed(1, 2000, 1500, Fault::kill(Selector::Leader), None),
+            timed(2, 200, 2000, Grudge::LeaderAlone.into(), becomes(TriggerRole::Leader, 1)),
         ];
         let target = plan.config.seed.derive("target");
         let config = primary_backup::Config { replication, ..primary_backup::Config::new(3, target) };

@@ -74,7 +74,7 @@ fn injected_faults_repeat_as_a_schedule_and_rewinding_undoes_them() {
                 controls.heal(cut.number, cut.at + PAUSE);
             });
             let steered = finish(execution);
-            scheduled.config.schedule.push(TimedFault { lasts: PAUSE, ..cut });
+            scheduled.config.schedule.push(TimedFault { duration: PAUSE, ..cut });
             scheduled.config.schedule.sort_by_key(|timed| timed.at);
             assert!(steered.events == unsteered(&scheduled).events, "seed {seed}");
             assert!(steered.events != original.events, "seed {seed}");

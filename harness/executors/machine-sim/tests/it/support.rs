@@ -173,7 +173,7 @@ pub fn common_faults(plan: &SimPlan, every: Duration, leads: bool) -> Vec<TimedF
     let delay =
         LinkFault::Delay { by: Duration::from_millis(100), jitter: Duration::ZERO, shape: DelayDistribution::Constant };
     let drawn = Plan {
-        kinds: vec![Kind::Partition, Kind::Crash, Kind::Pause, Kind::Delay],
+        kinds: vec![Kind::Partition, Kind::Kill, Kind::Pause, Kind::Delay],
         interval: every,
         duration: every / 2,
         effects: [(Kind::Delay, vec![Effect::Links(delay)])].into(),
@@ -219,8 +219,8 @@ pub fn all_faults(plan: &SimPlan, leads: bool) -> Vec<TimedFault> {
             _ => Fault::Hosts { selector, effect: HostFault::Slow(Share::percent(5 + decide(4).below(50) as u32)) },
         };
         let at = decide(5).between(Duration::ZERO, total);
-        let lasts = decide(6).between(Duration::from_millis(10), Duration::from_millis(500));
-        faults.push(TimedFault::new(1000 + number, at, lasts, fault));
+        let duration = decide(6).between(Duration::from_millis(10), Duration::from_millis(500));
+        faults.push(TimedFault::new(1000 + number, at, duration, fault));
     }
     faults
 }

@@ -1,10 +1,8 @@
 //! The reason why a simulation could not continue.
 
-mod released;
-
 use std::fmt;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 /// The reason why a simulation could not continue. `Display` gives the observation and then the advice.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -56,22 +54,4 @@ impl fmt::Display for Abort {
         f.write_str(&self.observation)?;
         self.advice.iter().try_for_each(|advice| write!(f, "; {advice}"))
     }
-}
-
-/// The fields of a record that store an abort. Earlier releases have only the text.
-#[derive(Default, Deserialize, Serialize)]
-#[serde(default)]
-struct Stored {
-    aborted: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    abort: Option<Abort>,
-}
-
-pub(crate) fn serialize<S: Serializer>(abort: &Option<Abort>, serializer: S) -> Result<S::Ok, S::Error> {
-    Stored { aborted: abort.as_ref().map(ToString::to_string), abort: abort.clone() }.serialize(serializer)
-}
-
-pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Abort>, D::Error> {
-    let Stored { aborted, abort } = Stored::deserialize(deserializer)?;
-    Ok(abort.or_else(|| aborted.as_deref().map(released::abort)))
 }

@@ -160,7 +160,7 @@ pub struct SimulationRecord {
     /// The real time from the start of the main phase to the end of the run, in nanoseconds.
     pub real_main_ns: u64,
     /// The reason why the simulation could not continue.
-    #[serde(flatten, with = "abort")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub aborted: Option<Abort>,
     /// Whether the run ended at [`SimulationOptions::until_ns`].
     pub stopped: bool,

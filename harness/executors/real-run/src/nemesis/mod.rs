@@ -23,7 +23,6 @@ use std::net::Ipv4Addr;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use duress_core::history::fault_names::standard_description;
 use duress_core::history::{Host, Stage};
 use duress_core::seed::Seed;
 use duress_deploy_api::ProcessId;
@@ -364,8 +363,7 @@ impl Nemesis {
     /// Reports a fault's start or end to the site and the progress display.
     fn note(&self, state: &FaultState, number: u64, stage: Stage) {
         let Some(description) = state.faults.get(&number).map(|one| &one.resolved.description) else { return };
-        let (verb, now) =
-            if stage == Stage::Start { ("starts", Some(standard_description(description))) } else { ("ends", None) };
+        let (verb, now) = if stage == Stage::Start { ("starts", Some(description.to_owned())) } else { ("ends", None) };
         self.cluster.site.note(&format!("fault {number} {verb}: {description}"));
         self.progress.fault(number, now);
     }

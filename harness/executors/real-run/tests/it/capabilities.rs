@@ -53,7 +53,7 @@ fn host(fault: HostFault) -> Fault {
 /// One fault of each family, and a crash.
 fn schedule() -> Schedule {
     let faults = [
-        Fault::crash(Selector::One),
+        Fault::kill(Selector::One),
         Fault::links(Grudge::IsolateOne, LinkFault::Cut),
         Fault::links(Grudge::IsolateOne, LinkFault::Loss(Share::percent(5))),
         Fault::links(Grudge::IsolateOne, LinkFault::Reset),

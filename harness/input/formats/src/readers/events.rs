@@ -5,6 +5,7 @@ use std::io::Read;
 use duress_core::history::jsonl::{self, MAX_LINE};
 use duress_core::history::syntax::from_exact_json;
 use duress_core::history::{Event, EventKind, FaultEvent, Function, Header, Outcome, Stage, Time, Value};
+use duress_core::migration::history::Upgrader;
 use smol_str::SmolStr;
 
 use crate::error::{ReadError, TextPosition};
@@ -16,6 +17,7 @@ use crate::timestamp::ParsedTimestamp;
 /// Reads all lines. An unterminated last line that does not parse was truncated by a crash and is dropped.
 pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Result<(), ReadError> {
     let mut last = Time(0);
+    let mut upgrader = Upgrader::default();
     while let Some((start, end)) = source.line()? {
         let cut = source.ended() && end == source.window().len();
         let line = &source.window()[start..end];
@@ -29,7 +31,8 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, pairing: &mut Pairing) -> Re
         };
         let place = source.position(start);
         match parsed {
-            Ok(event) => {
+            Ok(mut event) => {
+                upgrader.upgrade(&mut event);
                 if event.time < last {
                     return Err(place.error("the timestamp is earlier than the previous event's"));
                 }

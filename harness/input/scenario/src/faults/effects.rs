@@ -89,7 +89,7 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
             Effect::Links(LinkFault::BlackHole { above: keys.required("above")?.integer(100..=65_000)? as u32 })
         }
         Kind::Flap => Effect::Links(LinkFault::Flap { every: keys.required("every")?.duration(MS..=HOUR)? }),
-        Kind::Crash => Effect::Hosts(HostFault::Kill),
+        Kind::Kill => Effect::Hosts(HostFault::Kill),
         Kind::Shutdown => Effect::Hosts(HostFault::Shutdown),
         Kind::Pause => Effect::Hosts(HostFault::Stop),
         Kind::Stall => Effect::Hosts(HostFault::StallThread),
@@ -348,7 +348,7 @@ pub(crate) fn read_planned(kind: Kind, field: &Field<'_>) -> Result<Effect, Prob
     let expected = format!("a map such as {{{}}}", example(kind).unwrap_or(""));
     let mut fields = field.fields(&expected)?;
     let effect = read(kind, &mut fields, field)?;
-    fields.finish(&format!("the {kind:#} fault"))?;
+    fields.finish(&format!("the {kind} fault"))?;
     Ok(effect)
 }
 

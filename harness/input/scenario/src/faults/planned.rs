@@ -49,10 +49,10 @@ fn write_kinds(kinds: &[Kind]) -> Value {
     let weight = |kind: &Kind| kinds.iter().filter(|other| *other == kind).count();
     // In a map, no name stands for an action.
     if kinds.iter().all(|kind| weight(kind) == 1 && !kind.yields_to_action()) {
-        return list(kinds.iter().map(|kind| kind.standard_name().into()));
+        return list(kinds.iter().map(|kind| kind.name().into()));
     }
     let used = Kind::ALL.iter().map(|(kind, _)| kind).filter(|kind| kinds.contains(kind));
-    map_of(used.map(|kind| (kind.standard_name(), weight(kind).into())))
+    map_of(used.map(|kind| (kind.name(), weight(kind).into())))
 }
 
 impl FaultContext<'_> {
@@ -163,7 +163,7 @@ impl FaultContext<'_> {
                 }
             },
             clients: fields.get("clients").map_or(Ok(Sides::Stay), |field| field.choice(SIDES))?,
-            crash: self.selectors(fields.get("kill"), default.crash, Kind::Crash)?,
+            kill: self.selectors(fields.get("kill"), default.kill, Kind::Kill)?,
             pause: self.selectors(fields.get("pause"), default.pause, Kind::Pause)?,
             selectors: self.selectors(fields.get("hosts"), default.selectors, Kind::Slow)?,
             admin_selectors: {
@@ -215,17 +215,17 @@ impl FaultContext<'_> {
         for (kind, _) in Kind::ALL {
             let (key, empty) = match (kind, kind.on()) {
                 (_, On::Links) => ("grudges", plan.grudges.is_empty()),
-                (Kind::Crash, _) => ("kill", plan.crash.is_empty()),
+                (Kind::Kill, _) => ("kill", plan.kill.is_empty()),
                 (Kind::Pause, _) => ("pause", plan.pause.is_empty()),
                 _ if kind.is_admin() && fields.has("admin_hosts") => ("admin_hosts", plan.victims(*kind).is_empty()),
                 _ => ("hosts", plan.victims(*kind).is_empty()),
             };
             if empty && plan.kinds.contains(kind) && keep_majority && !fields.has(key) {
-                let message = format!("no {kind:#} fault leaves a majority of {} nodes available", self.nodes());
+                let message = format!("no {kind} fault leaves a majority of {} nodes available", self.nodes());
                 return Err(fields.problem("keep_majority", message).suggest("use more nodes or other fault kinds"));
             }
             if empty && plan.kinds.contains(kind) {
-                let message = format!("faults.kinds includes {kind:#}, but faults.{key} is empty");
+                let message = format!("faults.kinds includes {kind}, but faults.{key} is empty");
                 return Err(fields
                     .problem(key, message)
                     .suggest(format!("add an entry, or omit `{key}` to use the default")));
@@ -243,11 +243,11 @@ impl FaultContext<'_> {
         }
         let grudge = plan.grudges.iter().find(|grudge| !grudge.leaves_majority(nodes));
         let first_violation = |selectors: &[Selector]| {
-            selectors.iter().find(|one| !one.leaves_majority(nodes)).map(|one| format!("{one:#}"))
+            selectors.iter().find(|one| !one.leaves_majority(nodes)).map(|one| one.to_string())
         };
         let found = [
-            ("grudges", grudge.map(|one| format!("{one:#}"))),
-            ("kill", first_violation(&plan.crash)),
+            ("grudges", grudge.map(|one| one.to_string())),
+            ("kill", first_violation(&plan.kill)),
             ("pause", first_violation(&plan.pause)),
             ("hosts", first_violation(&plan.selectors)),
             ("admin_hosts", first_violation(&plan.admin_selectors)),
@@ -317,9 +317,9 @@ pub(super) fn write(plan: &Plan) -> Value {
         ("duration", time(plan.duration)),
         ("overlap", plan.overlap.into()),
         ("keep_majority", plan.keep_majority.into()),
-        ("grudges", list(plan.grudges.iter().map(|grudge| grudge.standard_name().into()))),
+        ("grudges", list(plan.grudges.iter().map(|grudge| grudge.name().into()))),
         ("clients", sides(plan.clients)),
-        ("kill", list(plan.crash.iter().map(write_selector))),
+        ("kill", list(plan.kill.iter().map(write_selector))),
         ("pause", list(plan.pause.iter().map(write_selector))),
         ("hosts", list(plan.selectors.iter().map(write_selector))),
     ];

@@ -195,7 +195,7 @@ impl<'a> Script<'a, '_> {
     /// Reads the body of an entry: a fault or a block of steps.
     fn body(&mut self, field: &Field<'a>, fields: &mut Fields<'a>, start: Start<'a>) -> Result<BTreeSet<u64>, Problem> {
         let path = &field.path;
-        let lasts = fields.get("duration");
+        let duration_field = fields.get("duration");
         let faults = fault_entries(fields);
         let blocks: Vec<_> =
             ["sequence", "parallel"].into_iter().filter_map(|key| Some((key, fields.get(key)?))).collect();
@@ -207,23 +207,25 @@ impl<'a> Script<'a, '_> {
                     let problem = spec.problem("`trigger-node` needs a trigger on a node's event or on another fault");
                     return Err(problem.suggest("add one such as `when: {node: any, becomes: leader}`"));
                 }
-                let duration = match &lasts {
+                let duration = match &duration_field {
                     None if self.context.target.needs_duration(&fault) => {
                         let problem = field.problem(format!("{path} has no `duration`"));
                         return Err(problem.suggest("add one such as `duration: 2s`"));
                     }
                     None => Duration::ZERO,
-                    Some(lasts) if !kind.allows_duration() => {
-                        return Err(lasts.problem(format!("{kind} is never undone")).suggest("remove `duration`"));
+                    Some(duration_field) if !kind.allows_duration() => {
+                        return Err(duration_field
+                            .problem(format!("{kind} is never undone"))
+                            .suggest("remove `duration`"));
                     }
-                    Some(lasts) => lasts.duration(Duration::from_millis(1)..=MAX_DURATION)?,
+                    Some(duration_field) => duration_field.duration(Duration::from_millis(1)..=MAX_DURATION)?,
                 };
                 self.specs.push(spec.clone());
-                self.push(field, lasts.as_ref().unwrap_or(spec), start, duration, fault)
+                self.push(field, duration_field.as_ref().unwrap_or(spec), start, duration, fault)
             }
             ([], [(key, steps)]) => {
-                if let Some(lasts) = lasts {
-                    let problem = lasts.problem(format!("a {key} block cannot have a duration"));
+                if let Some(duration_field) = duration_field {
+                    let problem = duration_field.problem(format!("a {key} block cannot have a duration"));
                     return Err(problem.suggest("set `duration` on each step"));
                 }
                 let steps = steps.list("a list of steps", MAX_FAULTS)?;
@@ -301,14 +303,14 @@ impl<'a> Script<'a, '_> {
         }
         let schedule = Schedule::new(self.faults.iter().map(|(timed, _)| timed.clone()).collect());
         let earliest = schedule.earliest();
-        for (timed, lasts) in &self.faults {
+        for (timed, duration_field) in &self.faults {
             // The path of the entry, without the key.
-            let path = lasts.path.rsplit_once('.').map_or(lasts.path.as_str(), |(path, _)| path);
+            let path = duration_field.path.rsplit_once('.').map_or(duration_field.path.as_str(), |(path, _)| path);
             let Some(begins) = earliest.get(&timed.number) else {
-                let problem = lasts.problem(format!("{path} can never start: its triggers form a cycle"));
+                let problem = duration_field.problem(format!("{path} can never start: its triggers form a cycle"));
                 return Err(problem.suggest("start one fault of the cycle with `at`"));
             };
-            let end = begins.saturating_add(timed.lasts);
+            let end = begins.saturating_add(timed.duration);
             let all = self.context.time;
             if end > all && self.context.origin == Origin::User {
                 let message = match timed.when {
@@ -318,7 +320,7 @@ impl<'a> Script<'a, '_> {
                     }
                 };
                 let suggestion = "start the fault earlier, shorten it, or increase the top-level `duration`";
-                return Err(lasts.problem(message).suggest(suggestion));
+                return Err(duration_field.problem(message).suggest(suggestion));
             }
         }
         Ok(self.faults.into_iter().map(|(timed, _)| timed).collect())
@@ -341,10 +343,10 @@ pub(crate) fn write(faults: &[TimedFault]) -> Value {
                 entries.push(("after", time(timed.at)));
             }
         }
-        if !timed.lasts.is_zero() {
-            entries.push(("duration", time(timed.lasts)));
+        if !timed.duration.is_zero() {
+            entries.push(("duration", time(timed.duration)));
         }
-        entries.push((timed.fault.kind().standard_name(), write_fault(&timed.fault)));
+        entries.push((timed.fault.kind().name(), write_fault(&timed.fault)));
         map_of(entries)
     }))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use duress_core::migration::names;
 use duress_fault::{Effect, Fault, Grudge, Host, HostFault, Kind, On, Selector, Sides};
 use serde_yaml::Value;
 
@@ -33,14 +34,14 @@ pub(super) const MAX_NAMES: usize = 100;
 
 pub(super) const SIDES: &[(&str, Sides)] = &[("stay", Sides::Stay), ("split", Sides::Split)];
 
-/// The standard names of all fault kinds.
+/// The names of all fault kinds.
 pub(super) fn kind_names() -> Vec<&'static str> {
-    Kind::ALL.iter().map(|(kind, _)| kind.standard_name()).collect()
+    Kind::ALL.iter().map(|(kind, _)| kind.name()).collect()
 }
 
 /// The entries of a map whose keys are fault kinds.
 pub(super) fn kind_entries<'a>(fields: &mut Fields<'a>) -> Vec<(Kind, Field<'a>)> {
-    Kind::ALL.iter().filter_map(|(kind, _)| Some((*kind, fields.get(kind.standard_name())?))).collect()
+    Kind::ALL.iter().filter_map(|(kind, _)| Some((*kind, fields.get(kind.name())?))).collect()
 }
 
 /// The faults in a map. `run` is another name for `action`, which reads better with an inline command.
@@ -59,7 +60,7 @@ pub(super) fn port(fields: &mut Fields<'_>) -> Result<Option<u16>, Problem> {
 
 pub(super) fn kind(field: &Field<'_>, known: &[&str]) -> Result<Kind, Problem> {
     let text = field.text("a fault kind")?;
-    Kind::named(text).ok_or_else(|| {
+    Kind::named(names::current(text)).ok_or_else(|| {
         let problem = field.problem(format!("unknown fault kind `{}`", excerpt(text)));
         problem.suggest(did_you_mean(text, known, "kinds"))
     })
@@ -97,7 +98,7 @@ impl FaultContext<'_> {
     fn link_fault(&self, kind: Kind, field: &Field<'_>) -> Result<Fault, Problem> {
         if let (None, document::Value::Scalar { .. }) = (effects::example(kind), &field.node.value) {
             let Effect::Links(action) = effects::read(kind, &mut Fields::none(&field.path), field)? else {
-                return Err(field.problem(format!("{kind:#} is not a link fault")));
+                return Err(field.problem(format!("{kind} is not a link fault")));
             };
             return Ok(Fault::links(self.grudge(field)?, action));
         }
@@ -109,7 +110,7 @@ impl FaultContext<'_> {
         let grudge = self.links(kind, &mut fields, field)?;
         let (clients, port) = (fields.get("clients"), port(&mut fields)?);
         let effect = effects::read(kind, &mut fields, field)?;
-        fields.finish(&format!("the {kind:#} fault"))?;
+        fields.finish(&format!("the {kind} fault"))?;
         let sides = clients.as_ref().map_or(Ok(Sides::Stay), |clients| clients.choice(SIDES))?;
         match (clients, effect) {
             (Some(clients), _) if sides == Sides::Split && !grudge.has_sides() => {
@@ -118,7 +119,7 @@ impl FaultContext<'_> {
                 Err(clients.problem(message).suggest("remove `clients`"))
             }
             (_, Effect::Links(action)) => Ok(Fault::Links { grudge, clients: sides, effect: action, port }),
-            _ => Err(field.problem(format!("{kind:#} is not a link fault"))),
+            _ => Err(field.problem(format!("{kind} is not a link fault"))),
         }
     }
 
@@ -135,7 +136,7 @@ impl FaultContext<'_> {
                 let targets = fields.get(if uses_on { "on" } else { "hosts" });
                 let effect = effects::read(kind, &mut fields, field);
                 // An unknown key is a more likely cause than a missing one.
-                fields.finish(&format!("the {kind:#} fault"))?;
+                fields.finish(&format!("the {kind} fault"))?;
                 (targets, effect)
             }
             _ if default_selector.is_some() => (None, admin::named(kind, field).map(Effect::Admin)),
@@ -155,7 +156,7 @@ impl FaultContext<'_> {
         match effect? {
             Effect::Admin(effect) => Ok(Fault::Admin { selector: targets, effect }),
             Effect::Hosts(action) => Ok(Fault::Hosts { selector: targets, effect: action }),
-            Effect::Links(_) => Err(field.problem(format!("{kind:#} is not a host fault"))),
+            Effect::Links(_) => Err(field.problem(format!("{kind} is not a host fault"))),
         }
     }
 
@@ -172,7 +173,7 @@ impl FaultContext<'_> {
                 fields.get("clients");
                 fields.get("port");
                 let _ = effects::read(kind, fields, owner);
-                fields.finish(&format!("the {kind:#} fault"))?;
+                fields.finish(&format!("the {kind} fault"))?;
                 Err(owner
                     .problem(format!("{path} is missing `grudge` or `links`"))
                     .suggest("write `grudge: halves` or `links: [[n1, n2]]`"))
@@ -250,8 +251,8 @@ impl FaultContext<'_> {
 
     pub(super) fn grudge(&self, field: &Field<'_>) -> Result<Grudge, Problem> {
         let text = field.text("a grudge")?;
-        let Some(grudge) = Grudge::named(text) else {
-            let known: Vec<&str> = Grudge::ALL.iter().map(|(grudge, _)| grudge.standard_name()).collect();
+        let Some(grudge) = Grudge::named(names::current(text)) else {
+            let known: Vec<&str> = Grudge::ALL.iter().map(|(grudge, _)| grudge.name()).collect();
             let problem = field.problem(format!("unknown grudge `{}`", excerpt(text)));
             if text.contains(['|', ',']) {
                 return Err(problem.suggest("to list links, write `{links: [[n1, n2], [n1, n3]]}`"));
@@ -262,11 +263,11 @@ impl FaultContext<'_> {
             // Early versions took one of two nodes for a minority.
             return Ok(match grudge {
                 Grudge::MajorityMinority | Grudge::BareMajority if self.nodes() == 2 => Grudge::IsolateOne,
-                Grudge::PrimaryMinority if self.nodes() == 2 => Grudge::PrimaryAlone,
+                Grudge::LeaderMinority if self.nodes() == 2 => Grudge::LeaderAlone,
                 other => other,
             });
         }
-        if grudge.needs_primary() && !self.target.has_leader() {
+        if grudge.needs_leader() && !self.target.has_leader() {
             return Err(self.leaderless_error(field, text));
         }
         if self.nodes() < grudge.min_nodes() {
@@ -294,8 +295,8 @@ impl FaultContext<'_> {
                     return Ok(Selector::TriggerNode);
                 }
                 let group = self.target.facts().groups.iter().find(|group| group.name == text && group.count > 0);
-                let is_hidden = |selector: &Selector| self.names_groups && group.is_some() && selector.name() != text;
-                if let Some(selector) = Selector::named(text).filter(|selector| !is_hidden(selector)) {
+                let is_group = self.names_groups && group.is_some() && names::is_replacement(text);
+                if let Some(selector) = Selector::named(names::current(text)).filter(|_| !is_group) {
                     return self.check_selector(selector, field, kind);
                 }
                 if let Some(group) = group {
@@ -334,11 +335,11 @@ impl FaultContext<'_> {
             // In early versions a minority had at least one node.
             return Ok(if selector == Selector::Minority && self.nodes() < 3 { Selector::One } else { selector });
         }
-        if selector.needs_primary() && !self.target.has_leader() {
-            return Err(self.leaderless_error(field, selector.standard_name()));
+        if selector.needs_leader() && !self.target.has_leader() {
+            return Err(self.leaderless_error(field, selector.name()));
         }
         if self.nodes() < selector.min_nodes() {
-            let (name, min, nodes) = (selector.standard_name(), selector.min_nodes(), self.nodes());
+            let (name, min, nodes) = (selector.name(), selector.min_nodes(), self.nodes());
             let message = format!("`{name}` needs at least {min} nodes, but target.nodes is {nodes}");
             return Err(field.problem(message));
         }
@@ -381,7 +382,7 @@ impl FaultContext<'_> {
         let (nodes, clients) = (nodes.join(" and "), span("c", self.clients));
         let problem = field.problem(format!("unknown host `{}`", excerpt(text)));
         let hosts = format!("nodes are {nodes}, client hosts are {clients}");
-        Err(match Selector::named(text) {
+        Err(match Selector::named(names::current(text)) {
             Some(_) => problem.suggest(format!("a list of hosts cannot contain a selector; {hosts}")),
             None => problem.suggest(hosts),
         })
@@ -395,7 +396,7 @@ pub(super) fn sides(sides: Sides) -> Value {
 pub(super) fn write_selector(selector: &Selector) -> Value {
     match selector {
         Selector::Names(names) => list(names.iter().map(|name| name.as_str().into())),
-        other => other.standard_name().into(),
+        other => other.name().into(),
     }
 }
 
@@ -406,7 +407,7 @@ fn nodes_only(kind: Kind) -> bool {
 }
 
 fn nodes_only_error(kind: Kind, field: &Field<'_>) -> Problem {
-    let problem = field.problem(format!("{kind:#} applies only to nodes, not to client hosts"));
+    let problem = field.problem(format!("{kind} applies only to nodes, not to client hosts"));
     problem.suggest("client hosts support kill, pause and clock faults")
 }
 
@@ -433,12 +434,11 @@ pub(crate) fn write_fault(fault: &Fault) -> Value {
             map_of(keys)
         }
         Fault::Links { grudge: Grudge::OneWay(inner), clients, .. } => {
-            let named =
-                [("grudge", inner.standard_name().into()), ("one_way", true.into()), ("clients", sides(*clients))];
+            let named = [("grudge", inner.name().into()), ("one_way", true.into()), ("clients", sides(*clients))];
             map_of(named.into_iter().chain(keys))
         }
         Fault::Links { grudge, clients, .. } => {
-            map_of([("grudge", grudge.standard_name().into()), ("clients", sides(*clients))].into_iter().chain(keys))
+            map_of([("grudge", grudge.name().into()), ("clients", sides(*clients))].into_iter().chain(keys))
         }
     }
 }
@@ -446,7 +446,7 @@ pub(crate) fn write_fault(fault: &Fault) -> Value {
 /// Writes a fault as a map from its kind to its specification, which [`Scenario::fault`](crate::Scenario::fault) can
 /// read.
 pub fn fault_to_yaml(fault: &Fault) -> Value {
-    map_of([(fault.kind().standard_name(), write_fault(fault))])
+    map_of([(fault.kind().name(), write_fault(fault))])
 }
 
 fn write_links(links: &[(Host, Host)]) -> Value {

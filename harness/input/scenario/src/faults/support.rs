@@ -39,7 +39,7 @@ pub(super) fn check_planned(target: &Target, kind: Kind, field: &Field<'_>) -> R
     match kind {
         _ if !target.effects(kind).is_empty() => Ok(()),
         Kind::AddNode => Err(field.problem("add-node has no node to add").suggest("list spare nodes in target.absent")),
-        _ => Err(field.problem(format!("{kind:#} needs at least 2 members")).suggest("raise target.nodes")),
+        _ => Err(field.problem(format!("{kind} needs at least 2 members")).suggest("raise target.nodes")),
     }
 }
 
@@ -87,11 +87,11 @@ pub(super) fn check_selector(
     };
     match kind {
         Kind::AddNode if !matches!(selector, Selector::Names(_) | Selector::One | Selector::All) => {
-            let problem = field.problem(format!("`{selector:#}` selects members, but add-node needs an absent node"));
+            let problem = field.problem(format!("`{selector}` selects members, but add-node needs an absent node"));
             Err(problem.suggest("use a node's name, `one` or `all`"))
         }
         Kind::RemoveNode | Kind::ReplaceNode if selects_all => {
-            let problem = field.problem(format!("{kind} of `{selector:#}` would leave no member"));
+            let problem = field.problem(format!("{kind} of `{selector}` would leave no member"));
             Err(problem.suggest("select fewer nodes at a time"))
         }
         _ => Ok(()),

@@ -23,13 +23,13 @@ impl Faults {
         let (kinds, mut faults) = (target.tolerated_faults(), Vec::new());
         let mut at = FIRST_FAULT.min(time / 4);
         for (number, (kind, longest)) in (1..=MAX_FAULTS as u64).zip(kinds.iter().cycle()) {
-            let lasts = (*longest).min(time / 2);
-            if number > 1 && at + lasts + target.recovery_time() > time {
+            let duration = (*longest).min(time / 2);
+            if number > 1 && at + duration + target.recovery_time() > time {
                 break;
             }
             let fault = target.tolerated_fault(*kind, Seed(0).decide(&[number]));
-            faults.extend(fault.map(|fault| TimedFault::new(number, whole_millis(at), whole_millis(lasts), fault)));
-            at += target.time_to_next_fault(lasts);
+            faults.extend(fault.map(|fault| TimedFault::new(number, whole_millis(at), whole_millis(duration), fault)));
+            at += target.time_to_next_fault(duration);
         }
         Faults::Scripted(faults)
     }
@@ -65,7 +65,7 @@ impl Target {
     }
 
     fn single_node_kind(&self, name: &str) -> Result<Kind, &'static str> {
-        let kind = Kind::named(name).ok_or("is not a kind of fault")?;
+        let kind = Kind::named(duress_core::migration::names::current(name)).ok_or("is not a kind of fault")?;
         match self.effects(kind).first() {
             Some(Effect::Hosts(_) | Effect::Admin(_)) => Ok(kind),
             Some(Effect::Links(_)) => Err("is a fault of the network, not of one node"),
@@ -76,8 +76,8 @@ impl Target {
     /// The time from the start of a tolerated fault to the earliest start of the next. A fault without a duration, such
     /// as the replacement of a node, counts as a departure and a join.
     #[doc(hidden)]
-    pub fn time_to_next_fault(&self, lasts: Duration) -> Duration {
-        self.recovery_time() + if lasts.is_zero() { self.recovery_time() } else { lasts }
+    pub fn time_to_next_fault(&self, duration: Duration) -> Duration {
+        self.recovery_time() + if duration.is_zero() { self.recovery_time() } else { duration }
     }
 
     /// A fault of a [tolerated](Self::tolerated_faults) kind on one node. `choice` picks the node if some are exempt.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use duress_core::migration::names;
 use duress_fault::{DiskCall, FaultTransition, Host, ProgramEvent, Trigger, TriggerRole, Window};
 use serde_yaml::Value;
 
@@ -146,8 +147,8 @@ fn role(field: &Field<'_>, context: &FaultContext<'_>) -> Result<TriggerRole, Pr
     let text = field.text("a role such as leader or down")?;
     let leads = context.target.has_leader();
     let known: Vec<&str> =
-        TriggerRole::ALL.iter().filter(|(role, _)| role.fits(leads)).map(|(role, _)| role.standard_name()).collect();
-    match TriggerRole::named(text) {
+        TriggerRole::ALL.iter().filter(|(role, _)| role.fits(leads)).map(|(role, _)| role.name()).collect();
+    match TriggerRole::named(names::current(text)) {
         Some(role) if role.fits(leads) => Ok(role),
         Some(_) => {
             let kind = context.target.kind();
@@ -175,7 +176,7 @@ fn entries(trigger: &Trigger) -> Vec<(&'static str, Value)> {
         vec![("node", node.as_deref().unwrap_or("any").into()), condition, ("nth", (*nth).into())]
     };
     match trigger {
-        Trigger::Becomes { node, role, nth } => of_node(node, ("becomes", role.standard_name().into()), nth),
+        Trigger::Becomes { node, role, nth } => of_node(node, ("becomes", role.name().into()), nth),
         Trigger::Logs { node, pattern, nth } => of_node(node, ("logs", pattern.as_str().into()), nth),
         Trigger::Changes { node, value, nth } => of_node(node, ("changes", value.as_str().into()), nth),
         Trigger::Program { node, event: ProgramEvent::Disk { call, files, completed, site }, caller, nth } => {

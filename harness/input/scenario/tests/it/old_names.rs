@@ -194,7 +194,7 @@ fn single_faults_display_in_either_spelling() {
         ("reset: {links: [{from: primary, to: n1}]}", "reset: leader <-> n1", "reset: primary <-> n1"),
     ] {
         let fault = scenario.stored_fault(text, "").unwrap();
-        assert_eq!([format!("{fault:#}"), format!("{fault}")], [standard, released]);
+        assert_eq!([format!("{fault}"), format!("{fault}")], [standard, released]);
     }
 }
 

@@ -86,7 +86,7 @@ fn examples_parse_and_round_trip() {
     for (file, text) in examples {
         let scenario = Scenario::parse(&text, &file, &[], &all_plugins()).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(format!("{}.yaml", scenario.name), file);
-        assert!(scenario.time <= Duration::from_secs(15), "{file} is too long for a quick check");
+        assert!(scenario.duration <= Duration::from_secs(15), "{file} is too long for a quick check");
         let none = scenario.schedule(Seed(1)).faults().is_empty();
         assert_eq!(none, text.contains("faults: none"), "{file} has no faults");
         round_trip(&scenario);
@@ -118,7 +118,10 @@ fn without_options_everything_has_a_default() {
         (scenario.name.as_str(), scenario.target.kind(), scenario.target.nodes()),
         ("paxos-register", "paxos", 5)
     );
-    assert_eq!((scenario.time, scenario.clients, scenario.workload.concurrency()), (Duration::from_secs(30), 2, 10));
+    assert_eq!(
+        (scenario.duration, scenario.clients, scenario.workload.concurrency()),
+        (Duration::from_secs(30), 2, 10)
+    );
     let kinds: std::collections::BTreeSet<_> =
         scenario.schedule(Seed(4)).faults().iter().map(|timed| timed.fault.kind()).collect();
     assert_eq!(kinds.len(), 3);
@@ -139,7 +142,7 @@ fn options_override_their_keys() {
         workload: some("set"),
         faults: some("partition,pause"),
         checkers: some("set-replicas"),
-        time: some("12s"),
+        duration: some("12s"),
         nodes: some("3"),
         concurrency: some("7"),
         rate: some("99.5"),
@@ -244,10 +247,10 @@ fn faults_can_be_written_in_many_ways() {
     };
     assert_eq!(faults("none"), Faults::None);
     assert_eq!(faults("[]"), Faults::None);
-    assert!(matches!(faults("crash"), Faults::Planned(plan) if plan.kinds == [Kind::Crash]));
+    assert!(matches!(faults("crash"), Faults::Planned(plan) if plan.kinds == [Kind::Kill]));
     assert_eq!(one("partition: halves"), Grudge::Halves.into());
-    assert_eq!(one("crash: primary"), Fault::crash(Selector::Primary));
-    assert_eq!(one("crash: n2"), Fault::crash(Selector::Names(vec!["n2".into()])));
+    assert_eq!(one("crash: primary"), Fault::kill(Selector::Leader));
+    assert_eq!(one("crash: n2"), Fault::kill(Selector::Names(vec!["n2".into()])));
     assert_eq!(one("pause: [c1, n5]"), Fault::pause(Selector::Names(vec!["c1".into(), "n5".into()])));
     assert_eq!(one("pause: holder"), Fault::pause(Selector::Holder));
     let delay =
@@ -258,12 +261,12 @@ fn faults_can_be_written_in_many_ways() {
     one("partition: {links: [[c2, n1]], one_way: true}");
     assert_eq!(
         one("partition: {grudge: primary-alone, one_way: true}"),
-        Grudge::OneWay(Grudge::PrimaryAlone.into()).into()
+        Grudge::OneWay(Grudge::LeaderAlone.into()).into()
     );
     one("partition: {grudge: halves, one_way: true, clients: split}");
     assert_eq!(one("partition: {grudge: halves, one_way: false}"), Grudge::Halves.into());
     let c1 = Selector::Names(vec!["c1".into()]);
-    let groups = vec![(Selector::Primary, Selector::All), (c1, Selector::Names(vec!["n1".into()]))];
+    let groups = vec![(Selector::Leader, Selector::All), (c1, Selector::Names(vec!["n1".into()]))];
     assert_eq!(
         one("partition: {links: [{from: primary, to: all}, [c1, n1]], one_way: true}"),
         Grudge::Between { groups, one_way: true }.into()
@@ -479,7 +482,7 @@ fn plans_have_weights_and_may_overlap() {
     let crowded = plan("{interval: 2s, duration: 5s, overlap: 3}");
     assert_eq!((crowded.overlap, crowded.duration), (3, Duration::from_secs(5)));
     let kept = plan("{keep_majority: true}");
-    assert!(kept.crash.iter().chain(&kept.pause).all(|selector| selector.leaves_majority(5)));
+    assert!(kept.kill.iter().chain(&kept.pause).all(|selector| selector.leaves_majority(5)));
     assert!(kept.grudges.iter().all(|grudge| grudge.leaves_majority(5)));
     assert!(plan("{grudges: [bare-majority, primary-minority]}").grudges.len() == 2);
 }
@@ -509,8 +512,8 @@ fn defaults_fit_the_target() {
     let scenario = parse("target: {kind: quorum, nodes: 2}", "test.yaml", &[]).unwrap();
     assert_eq!(scenario.workload.options.weights("mix"), [50, 30, 0]);
     let Faults::Planned(plan) = &scenario.faults else { panic!("not planned") };
-    assert!(!plan.grudges.contains(&Grudge::PrimaryAlone) && !plan.grudges.contains(&Grudge::Bridge));
-    assert!(!plan.crash.contains(&Selector::Primary));
+    assert!(!plan.grudges.contains(&Grudge::LeaderAlone) && !plan.grudges.contains(&Grudge::Bridge));
+    assert!(!plan.kill.contains(&Selector::Leader));
     round_trip(&scenario);
     for nodes in 1..=9 {
         for target in ["paxos", "quorum", "primary-backup"] {
@@ -588,9 +591,9 @@ fn the_names_of_probes_are_refused() {
 #[test]
 fn durations_may_have_parts() {
     let scenario = parse("target: paxos\ntime: 1m 30s\n", "test.yaml", &[]).unwrap();
-    assert_eq!(scenario.time, Duration::from_secs(90));
+    assert_eq!(scenario.duration, Duration::from_secs(90));
     let exact = parse("target: paxos\ntime: 1s 500ms\n", "test.yaml", &[]).unwrap();
-    assert_eq!(exact.time, Duration::from_millis(1_500));
+    assert_eq!(exact.duration, Duration::from_millis(1_500));
 }
 
 #[test]

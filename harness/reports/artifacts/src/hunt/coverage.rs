@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duress_engine::hunt::output::CoverageRow;
-use duress_fault::Kind;
 
 /// Maximum number of untested situations that are named.
 const MAX_LISTED: usize = 5;
@@ -45,7 +44,7 @@ fn label(name: &str) -> &str {
         "nobody" => "no match",
         "died of want of memory" => "out-of-memory kill",
         "in flight lost" => "messages lost",
-        _ => Kind::standardize(name),
+        _ => name,
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn checks(results: &Results, run: Option<&RunView<'_>>, featured: Opt
                     @if featured != Some(report) { (diagrams(report, run)) }
                     (explanation(report, run))
                     @for data in report.tables.iter().filter(|table| !is_featured(table)) { (table(data)) }
-                    @if !report.figures.is_empty() {
+                    @if !report.metrics.is_empty() || !report.counts.is_empty() {
                         details {
                             summary { "Metrics" }
                             table { @for (name, value) in crate::order::metrics(report) { tr { th { (name) } td { (value) } } } }

@@ -28,8 +28,8 @@ pub(super) fn bars(bars: &[Bar]) -> Markup {
             }
         }
         @for (lane, span) in bars.iter().enumerate() {
-            @let tooltip = format!("{}: {}\nfrom {} to {}", span.who, span.what, span.from, span.to);
-            (label(lane, LABEL + WIDTH, &span.who))
+            @let tooltip = format!("{}: {}\nfrom {} to {}", span.holder, span.what, span.from, span.to);
+            (label(lane, LABEL + WIDTH, &span.holder))
             (bar(lane, (x(span.from), (x(span.to) - x(span.from)).max(4)), &span.what, &tooltip))
         }
     };

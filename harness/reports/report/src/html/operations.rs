@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::{DeadEnd, FaultSpan, Report, RunView, text};
-use duress_core::history::fault_names::standard_description;
 use duress_core::history::{Operation, Time};
 use maud::{Markup, html};
 
@@ -182,7 +181,7 @@ impl<'a> Layout<'a> {
         };
         let from = position(fault.start.unwrap_or_default(), 1);
         let width = fault.end.map_or(self.right(), |end| position(end, 2)).saturating_sub(from);
-        let label = standard_description(&fault.what);
+        let label = fault.what.clone();
         let label_x = (from + 8).min(self.right().saturating_sub(label.chars().count() * CHARACTER));
         html! {
             rect.band x=(from) y=(row * FAULT) width=(width) height=(height - row * FAULT) {}

@@ -55,10 +55,10 @@ pub fn explained_summary(
 /// The verdict of a run in one line, with the summary of the checker that decided it.
 pub fn headline(results: &Results) -> String {
     let reason = decisive(results).map_or("no checker ran.", |report| &report.summary);
-    let faults = results.reports.iter().find_map(|report| report.figures.get("faults"));
+    let faults = results.reports.iter().find_map(|report| report.metrics.get("faults"));
     // If some faults were left out or tested nothing, the lines below say so.
     let of_faults = results.reports.iter().filter(|report| report.checker == "faults-proven");
-    let is_whole = of_faults.flat_map(Report::coverage).all(|coverage| coverage.is_complete());
+    let is_whole = of_faults.flat_map(|report| &report.coverage).all(|coverage| coverage.is_complete());
     match (results.verdict, results.class, faults.filter(|_| is_whole)) {
         (Verdict::Valid, _, None) => "VALID: no violation found.".into(),
         (Verdict::Valid, _, Some(0.0)) => "VALID: no violation found. No faults were injected.".into(),
@@ -79,7 +79,7 @@ pub fn decisive(results: &Results) -> Option<&Report> {
 
 /// A checker's coverage as one line: "80 of 100 keys read back". `None` if it reports none.
 pub(crate) fn coverage(report: &Report) -> Option<String> {
-    let measures: Vec<String> = report.coverage().iter().map(ToString::to_string).collect();
+    let measures: Vec<String> = report.coverage.iter().map(ToString::to_string).collect();
     (!measures.is_empty()).then(|| measures.join(", "))
 }
 
@@ -149,8 +149,8 @@ impl Summary<'_> {
 
     fn push_explanation(&self, text: &mut String, report: &Report, options: Options) {
         let mut lines = match options.width {
-            Some(width) if !options.verbose => excerpt(&report.explanation, width.saturating_sub(2)),
-            _ => report.explanation.clone(),
+            Some(width) if !options.verbose => excerpt(&report.lines(), width.saturating_sub(2)),
+            _ => report.lines(),
         };
         lines.extend((self.details)(report));
         if !lines.is_empty() {
@@ -162,7 +162,7 @@ impl Summary<'_> {
 
 /// Appends a checker's verdict. Complete coverage is shown only in verbose output.
 fn push_checker(text: &mut String, report: &Report, with_summary: bool, options: Options) {
-    let shown = report.coverage().into_iter().filter(|measure| options.verbose || !measure.is_complete());
+    let shown = report.coverage.iter().filter(|measure| options.verbose || !measure.is_complete());
     let measures: Vec<String> = shown.map(|measure| measure.to_string()).collect();
     let coverage = (!measures.is_empty()).then(|| format!("Coverage: {}.", measures.join(", ")));
     let notes: Vec<String> = with_summary.then(|| report.summary.clone()).into_iter().chain(coverage).collect();

@@ -52,7 +52,7 @@ impl Measurement {
     ) -> Self {
         // The checker reports lost writes and dual leadership together. Each needs a different part of the history.
         let loss =
-            SplitBrain.judge(&Run { events: &[], ..run.filter(|one| !one.op.is_probe()).0 }, &Settings::default());
+            SplitBrain.check(&Run { events: &[], ..run.filter(|one| !one.op.is_probe()).0 }, &Settings::default());
         let end_of_workload = run.phase_start(Phase::Final).unwrap_or(run.end);
         let (workload, _) = run.filter(|one| one.invoked_at() < end_of_workload && !one.op.is_probe());
         let succeeded = || workload.operations.iter().filter(|one| one.outcome == Outcome::Ok);
@@ -85,10 +85,10 @@ impl Measurement {
             writes: acknowledged.len(),
             latency: latencies.get(latencies.len() / 2).copied(),
             reads: succeeded().count() - acknowledged.len(),
-            lost: loss.figures.get("lost_acknowledged_writes").map_or(0, |count| *count as usize),
+            lost: loss.metrics.get("lost_acknowledged_writes").map_or(0, |count| *count as usize),
             loss,
             linearizable: report("linearizable").cloned(),
-            leadership: SplitBrain.judge(&workload, &Settings::default()),
+            leadership: SplitBrain.check(&workload, &Settings::default()),
             leaders: leaders.collect::<BTreeSet<_>>().len(),
             killed: kill.map(|kill| text::list(&kill.hosts, 9)).unwrap_or_default(),
             outage: kill.and_then(|kill| outage(&acknowledged, kill.start?.duration(), window)),

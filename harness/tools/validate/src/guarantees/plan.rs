@@ -31,7 +31,7 @@ impl Variant {
     /// The default number of seeds of a simulated experiment. Its cost grows with its nodes and its virtual time.
     fn default_seeds(self, scenario: &Scenario) -> u16 {
         let node_seconds = if self == Variant::Original { 170.0 } else { 13.0 };
-        let cost = f64::from(scenario.target.nodes()) * scenario.time.as_secs_f64();
+        let cost = f64::from(scenario.target.nodes()) * scenario.duration.as_secs_f64();
         ((node_seconds / cost).ceil() as u16).clamp(1, MAX_DEFAULT_SEEDS)
     }
 }

@@ -67,5 +67,5 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
 
 fn tolerance(options: &Opts) -> Option<Tolerance> {
     let retry_after = options.duration("retry_after");
-    options.flag("three_phases").then(|| Tolerance::new([("crash", retry_after * 12)], retry_after * 10))
+    options.flag("three_phases").then(|| Tolerance::new([("kill", retry_after * 12)], retry_after * 10))
 }

@@ -42,7 +42,7 @@ fn tolerance(options: &Opts) -> Option<Tolerance> {
     let detection =
         options.duration("suspicion") + options.duration("rpc_timeout") * 2 + options.duration("period") * 8;
     let pause = (options.duration("suspicion") / 3).max(options.duration("rpc_timeout") * 3);
-    Some(Tolerance::new([("crash", detection * 3), ("pause", pause)], detection * 2))
+    Some(Tolerance::new([("kill", detection * 3), ("pause", pause)], detection * 2))
 }
 
 pub struct Config {

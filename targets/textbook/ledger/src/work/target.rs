@@ -52,7 +52,7 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
 
 fn tolerance(options: &Opts) -> Option<Tolerance> {
     let interval = options.duration("block_interval");
-    Some(Tolerance::new([("crash", interval * 10), ("pause", interval * 4)], interval * 8))
+    Some(Tolerance::new([("kill", interval * 10), ("pause", interval * 4)], interval * 8))
 }
 
 pub struct Config {

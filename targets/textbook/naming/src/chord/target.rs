@@ -66,7 +66,7 @@ fn tolerance(options: &Opts) -> Option<Tolerance> {
     let mut tolerance = dht::tolerance(options)?;
     tolerance.recovery = tolerance.recovery.max(stabilization_time(options));
     let has_fallback = options.integer("successors") > 1 && founders(options) > 2;
-    tolerance.faults.retain(|(kind, _)| *kind != "crash" || has_fallback);
+    tolerance.faults.retain(|(kind, _)| *kind != "kill" || has_fallback);
     Some(tolerance)
 }
 

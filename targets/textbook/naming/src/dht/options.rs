@@ -43,7 +43,7 @@ pub(crate) fn facts(options: &Opts, functions: &[&'static str]) -> Result<Target
 
 pub(crate) fn tolerance(options: &Opts) -> Option<Tolerance> {
     let timeout = options.duration("rpc_timeout");
-    let mut faults = vec![("crash", timeout * 8), ("pause", timeout * 3)];
+    let mut faults = vec![("kill", timeout * 8), ("pause", timeout * 3)];
     if options.integer("replicas").max(2) < founders(options).into() {
         faults.extend([("remove-node", timeout * 8), ("replace-node", Duration::ZERO)]);
     }

@@ -78,7 +78,7 @@ fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
 
 fn tolerance(options: &Opts) -> Option<Tolerance> {
     let timeout = options.duration("search_timeout");
-    let crash = (indexes(options) > 0).then_some(("crash", timeout * 2));
+    let crash = (indexes(options) > 0).then_some(("kill", timeout * 2));
     let tolerance = Tolerance::new([("pause", timeout / 4)].into_iter().chain(crash), timeout);
     Some(if indexes(options) > 1 { tolerance.including_helpers() } else { tolerance })
 }

@@ -120,7 +120,7 @@ fn etcd_deletes_keys_and_its_failover_is_measured() {
     let results = stored_results(&operator.latest("etcd"));
     let stats = report(&results, "stats");
     // etcd's election timeout is at least one second.
-    assert!(stats["figures"]["fault_1_failover_ms"].as_f64() > Some(500.0), "{stats}");
+    assert!(stats["metrics"]["fault_1_failover_ms"].as_f64() > Some(500.0), "{stats}");
 }
 
 #[requires("userns", "root", "fuse")]

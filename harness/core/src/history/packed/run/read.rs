@@ -10,6 +10,7 @@ use super::PackedRun;
 use super::builder::Builder;
 use super::scan::Block;
 use crate::history::jsonl::{MAX_LINE, ReadError};
+use crate::migration::history::Upgrader;
 
 /// The bytes that are read for a block. A block and its tables fit in a core's own cache.
 const BLOCK_BYTES: usize = 512 << 10;
@@ -47,6 +48,8 @@ pub(super) fn read_in_blocks(
         Ok(builder.fit_in(max_bytes.min(MAX_BYTES)))
     })?;
     let Some(end) = source.end.filter(|_| fits) else { return Ok(None) };
+    let mut upgrader = Upgrader::default();
+    builder.run.others.iter_mut().for_each(|event| upgrader.upgrade(event));
     Ok(Some(PackedRun { is_whole: end?, ..builder.run }))
 }
 

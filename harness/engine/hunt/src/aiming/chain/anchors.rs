@@ -17,7 +17,7 @@ pub(super) struct Anchor {
     pub(super) at: Duration,
     pub(super) situation: Situation,
     /// The time until the situation is expected to change.
-    pub(super) lasts: Duration,
+    pub(super) duration: Duration,
 }
 
 fn after_all(numbers: BTreeSet<u64>) -> Option<Trigger> {
@@ -43,7 +43,7 @@ impl Chain<'_> {
                 if at >= latest && self.may_overlap(kind) {
                     let situation = Situation::after(&self.timed(next.number).fault, FaultTransition::Ends);
                     let since = after_all(self.ended.clone());
-                    return Anchor { since, delay: Duration::ZERO, at, situation, lasts: Duration::MAX };
+                    return Anchor { since, delay: Duration::ZERO, at, situation, duration: Duration::MAX };
                 }
                 latest = latest.max(at);
             }
@@ -54,7 +54,7 @@ impl Chain<'_> {
             all.insert(active.number);
         }
         let delay = if all.is_empty() { self.first_rest() } else { self.rest() };
-        Anchor { since: after_all(all), delay, at: latest + delay, situation: Situation::Calm, lasts: Duration::MAX }
+        Anchor { since: after_all(all), delay, at: latest + delay, situation: Situation::Calm, duration: Duration::MAX }
     }
 
     /// The start of the last fault, unless a rest has followed it.
@@ -66,12 +66,12 @@ impl Chain<'_> {
             delay: Duration::ZERO,
             at: last.start,
             situation: Situation::after(&timed.fault, FaultTransition::Starts),
-            lasts: timed.lasts,
+            duration: timed.duration,
         })
     }
 
     fn end_of(&self, placed: Placed) -> Duration {
-        placed.start + self.timed(placed.number).lasts
+        placed.start + self.timed(placed.number).duration
     }
 
     /// A time without faults, in which clients work.

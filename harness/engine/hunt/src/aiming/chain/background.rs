@@ -32,9 +32,9 @@ impl Chain<'_> {
         let selector = if !self.space.has_leader() {
             Selector::One
         } else if self.random.chance(0.5) {
-            Selector::Primary
+            Selector::Leader
         } else {
-            Selector::Backups
+            Selector::Followers
         };
         let change = ClockChange::Rate(self.space.max_drift * self.random.pick(&[-1, 1]));
         Fault::Hosts { selector, effect: HostFault::Clock { clocks: Clocks::All, change } }

@@ -35,8 +35,8 @@ impl Chain<'_> {
         let nodes = &self.space.nodes;
         let nth = 1 + self.random.below((event.count as usize / nodes.len()).max(1)) as u32;
         let Some(trigger) = event.class.trigger(self.random.next().pick(nodes).cloned(), nth) else { return };
-        let Some((fault, lasts)) = self.draw_fault(kind, Some(Selector::TriggerNode)) else { return };
-        self.push(Start { when: Some(trigger), ..Start::default() }, fault, lasts);
+        let Some((fault, duration)) = self.draw_fault(kind, Some(Selector::TriggerNode)) else { return };
+        self.push(Start { when: Some(trigger), ..Start::default() }, fault, duration);
     }
 
     /// Kills a node at an event of its first start. The model has only the events of the nodes that allow that.
@@ -44,7 +44,7 @@ impl Chain<'_> {
         if self.space.kinds.iter().any(|kind| self.space.is_exclusive(*kind)) {
             return;
         }
-        let Some(event) = self.choose_event(Kind::Crash, Situation::Startup, Duration::MAX) else { return };
+        let Some(event) = self.choose_event(Kind::Kill, Situation::Startup, Duration::MAX) else { return };
         let nth = 1 + self.random.below(event.count.max(1) as usize) as u32;
         let Some(trigger) = event.class.trigger(None, nth) else { return };
         let kill = Fault::Hosts { selector: Selector::TriggerNode, effect: HostFault::Kill };
@@ -84,9 +84,9 @@ impl Chain<'_> {
 
     /// Makes a fault at a rare event the first of the chain, so that the others wait for it.
     pub(in crate::aiming) fn begin_at(&mut self, class: EventClass) {
-        let Some((fault, lasts)) = self.draw_fault_for(&class, &[]) else { return };
+        let Some((fault, duration)) = self.draw_fault_for(&class, &[]) else { return };
         let Some(start) = whenever(&class) else { return };
-        self.append(Start { estimate: self.input.time / 2, ..start }, fault, lasts);
+        self.append(Start { estimate: self.input.time / 2, ..start }, fault, duration);
     }
 
     /// Adds a fault that waits throughout the round for a rare event, beside the chain.
@@ -95,9 +95,9 @@ impl Chain<'_> {
         if kinds.iter().any(|kind| kind.is_admin() || self.space.is_exclusive(*kind)) {
             return;
         }
-        let Some((fault, lasts)) = self.draw_fault_for(&class, &kinds) else { return };
+        let Some((fault, duration)) = self.draw_fault_for(&class, &kinds) else { return };
         let Some(start) = whenever(&class) else { return };
-        self.push(start, fault, lasts);
+        self.push(start, fault, duration);
     }
 
     /// A fault on the node of a rare event, and its duration. This counts as an attempt.
@@ -116,7 +116,7 @@ impl Chain<'_> {
         let suited: Vec<Kind> = match class {
             EventClass::Code(_) if may_stall => vec![Kind::Stall],
             EventClass::Disk(..) => {
-                [Kind::PowerLoss, Kind::Crash].into_iter().filter(|kind| space.is_free(*kind)).collect()
+                [Kind::PowerLoss, Kind::Kill].into_iter().filter(|kind| space.is_free(*kind)).collect()
             }
             _ => Vec::new(),
         };

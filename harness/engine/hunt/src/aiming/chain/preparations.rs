@@ -12,7 +12,7 @@ const MIN_HOLD: f64 = 0.52;
 
 impl Chain<'_> {
     /// Appends a fault to the chain. An exact one must strike at `start`, and others may follow a preparation.
-    pub(super) fn add(&mut self, mut start: Start, mut fault: Fault, lasts: Duration, is_exact: bool) -> Option<()> {
+    pub(super) fn add(&mut self, mut start: Start, mut fault: Fault, duration: Duration, is_exact: bool) -> Option<()> {
         let (space, kind) = (self.space, fault.kind());
         let may_congest = space.has_leader() && space.is_free(Kind::Delay) && space.is_free(Kind::Partition);
         if kind == Kind::Delay && may_congest && self.random.uses(space.tuning.congestion_share) {
@@ -26,11 +26,11 @@ impl Chain<'_> {
             let (slow, wait) = self.hold_syncs(selector.clone());
             let slow = self.push(start, slow, wait + 2 * MILLISECOND)?;
             start = Start::after(slow, wait);
-            if matches!(selector, Selector::One | Selector::Primary | Selector::Backup) {
+            if matches!(selector, Selector::One | Selector::Leader | Selector::Follower) {
                 *selector = Selector::TriggerNode;
             }
         }
-        self.append(start, fault, lasts)
+        self.append(start, fault, duration)
     }
 
     /// A slow disk, and the time until the power loss that it prepares. It delays the writes of a program too, so it
@@ -46,12 +46,12 @@ impl Chain<'_> {
     fn congest(&mut self, mut start: Start) -> Option<()> {
         let space = self.space;
         let (steps, step) = (self.random.pick(&[1, 2, 4, 6]), self.failovers(0.35, 0.8));
-        let lasts = self.failovers(space.tuning.max_lasting / 2.0, space.tuning.max_lasting);
+        let duration = self.failovers(space.tuning.max_lasting / 2.0, space.tuning.max_lasting);
         for done in 1..=steps {
-            let delay = space.one_way(Selector::Backups, Selector::Primary, constant_delay(step * done));
-            let delay = self.push(start, delay, lasts + step / 2 * (steps - done + 1))?;
+            let delay = space.one_way(Selector::Followers, Selector::Leader, constant_delay(step * done));
+            let delay = self.push(start, delay, duration + step / 2 * (steps - done + 1))?;
             start = Start::after(delay, if done < steps { step / 2 } else { self.failovers(0.05, 0.5) });
         }
-        self.append(start, space.one_way(Selector::Primary, Selector::Backups, LinkFault::Cut), lasts)
+        self.append(start, space.one_way(Selector::Leader, Selector::Followers, LinkFault::Cut), duration)
     }
 }

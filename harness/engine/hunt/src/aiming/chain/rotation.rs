@@ -37,12 +37,12 @@ impl Chain<'_> {
         let majority_size = nodes.len() - minority_size;
         for turn in 0..MAX_QUORUMS {
             let (minority, majority) = nodes.split_at(minority_size);
-            let (grudge, lasts) = if follows_leader {
-                (Grudge::PrimaryAlone, self.failovers(tuning.min_lasting, 2.0 * tuning.min_lasting))
+            let (grudge, duration) = if follows_leader {
+                (Grudge::LeaderAlone, self.failovers(tuning.min_lasting, 2.0 * tuning.min_lasting))
             } else {
                 let groups = vec![(Selector::Names(minority.to_vec()), Selector::Names(majority.to_vec()))];
-                let lasts = self.failovers(tuning.min_lasting, tuning.max_lasting);
-                (Grudge::Between { groups, one_way: false }, lasts)
+                let duration = self.failovers(tuning.min_lasting, tuning.max_lasting);
+                (Grudge::Between { groups, one_way: false }, duration)
             };
             if at + self.input.failover > self.input.time {
                 break;
@@ -50,13 +50,13 @@ impl Chain<'_> {
             let partition =
                 Fault::Links { grudge, clients: Sides::Stay, effect: LinkFault::Cut, port: space.plan.port };
             // The partitions overlap, so that no message slips through between them.
-            if self.push(Start::at(at), partition, lasts + MILLISECOND).is_none() {
+            if self.push(Start::at(at), partition, duration + MILLISECOND).is_none() {
                 break;
             }
             if !follows_leader && turn > 0 {
                 self.restart(&majority[..majority_size - minority_size], at);
             }
-            at += lasts;
+            at += duration;
             nodes.rotate_left(minority_size);
             for (index, other) in self.random.shuffled(majority_size).into_iter().enumerate() {
                 nodes.swap(index, other);
@@ -66,7 +66,7 @@ impl Chain<'_> {
 
     /// Briefly stops nodes `at` this time. A power loss finds their last writes unsynced.
     fn restart(&mut self, nodes: &[Host], at: Duration) {
-        let Some(kind) = [Kind::PowerLoss, Kind::Crash].into_iter().find(|kind| self.space.is_free(*kind)) else {
+        let Some(kind) = [Kind::PowerLoss, Kind::Kill].into_iter().find(|kind| self.space.is_free(*kind)) else {
             return;
         };
         let selector = Selector::Names(nodes.to_vec());
@@ -75,7 +75,7 @@ impl Chain<'_> {
             let (slow, wait) = self.hold_syncs(selector);
             self.push(Start::at(at.saturating_sub(wait).max(self.origin)), slow, wait + 2 * MILLISECOND);
         }
-        let lasts = self.space.brief_duration(self.input.failover, &mut self.random);
-        self.push(Start::at(at), fault, lasts);
+        let duration = self.space.brief_duration(self.input.failover, &mut self.random);
+        self.push(Start::at(at), fault, duration);
     }
 }

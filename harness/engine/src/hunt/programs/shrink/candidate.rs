@@ -56,7 +56,7 @@ impl Candidate {
         faults.sort_by_key(|timed| timed.number);
         // A script cannot postpone a fault, as a plan can.
         for timed in faults.iter_mut().filter(|timed| timed.leeway != Leeway::None) {
-            let latest = scenario.time.saturating_sub(timed.lasts);
+            let latest = scenario.duration.saturating_sub(timed.duration);
             timed.at = landmarks.start(timed).map_or(timed.at, |start| start.min(latest));
         }
         let mut scenario = scenario.clone();
@@ -64,7 +64,7 @@ impl Candidate {
         if let Some(clock) = landmarks.clock.as_ref().filter(|clock| clock.rounds.count() > 1) {
             let mut rounds = clock.rounds.split(&faults);
             rounds.truncate(clock.begun_rounds().max(1));
-            (faults, scenario.time) = (clock.rounds.join(rounds), clock.scheduled_end());
+            (faults, scenario.duration) = (clock.rounds.join(rounds), clock.scheduled_end());
             faults.sort_by_key(|timed| timed.number);
         }
         // A smaller run must still get a verdict once the bug is fixed.
@@ -86,22 +86,23 @@ impl Candidate {
 
     /// Ends the run no later than `time`. Faults that are active then are healed.
     pub(super) fn ending_at(mut self, time: Duration, landmarks: &Landmarks) -> Candidate {
-        let time = whole_millis(time).max(MIN_TIME).min(self.scenario.time);
+        let time = whole_millis(time).max(MIN_TIME).min(self.scenario.duration);
         self.faults.retain_mut(|timed| {
             let waiting = || Some(landmarks.onset(timed).filter(|_| timed.when.is_some())? + timed.at);
             let left = time
                 .saturating_sub(landmarks.start(timed).filter(|start| *start < time).or_else(waiting).unwrap_or(time));
-            timed.lasts = timed.lasts.min(left);
+            timed.duration = timed.duration.min(left);
             left >= Duration::from_millis(1)
         });
         self.scenario.steps.retain(|step| step.at < time);
-        self.scenario.time = time;
+        self.scenario.duration = time;
         self
     }
 
     /// A copy that starts its faults earlier, and ends earlier, by the same amount.
     pub(super) fn shifted(&self, by: Duration) -> Candidate {
-        let mut candidate = self.edited(|scenario| scenario.time = scenario.time.saturating_sub(by).max(MIN_TIME));
+        let mut candidate =
+            self.edited(|scenario| scenario.duration = scenario.duration.saturating_sub(by).max(MIN_TIME));
         candidate.faults.iter_mut().filter_map(TimedFault::fixed_time_mut).for_each(|at| *at = at.saturating_sub(by));
         candidate
     }
@@ -117,7 +118,7 @@ impl Candidate {
         let detach = |timed: &TimedFault| {
             let Some(when) = &timed.when else { return timed.clone() };
             let is_attached = when.awaited().is_none_or(|(numbers, _)| numbers.iter().all(is_kept));
-            let latest = self.scenario.time.saturating_sub(timed.lasts);
+            let latest = self.scenario.duration.saturating_sub(timed.duration);
             match when.window().filter(|window| window.since.is_some()) {
                 _ if is_attached && !is_timed(timed) => timed.clone(),
                 Some(window) if !is_timed(timed) => {
@@ -158,7 +159,7 @@ impl Candidate {
             if aim == Aim::Rounded {
                 let end = whole_millis(timed.end());
                 timed.at = whole_millis(timed.at);
-                timed.lasts = end - timed.at;
+                timed.duration = end - timed.at;
             }
             TimedFault { number: numbers[&original.number], ..timed }
         };
@@ -171,7 +172,7 @@ impl Candidate {
         let faults: Vec<TimedFault> = self.detached(landmarks, is_timed).faults.iter().map(build).collect();
         let faults = if faults.is_empty() { Faults::None } else { Faults::Scripted(faults) };
         let mut scenario = Scenario { faults, ..self.scenario.clone() };
-        scenario.limits.round.take_if(|round| *round >= scenario.time);
+        scenario.limits.round.take_if(|round| *round >= scenario.duration);
         scenario
     }
 
@@ -185,7 +186,7 @@ impl Candidate {
         };
         let elections: Vec<_> = landmarks.elections.iter().filter(|at| *at <= start).filter(remains).collect();
         if let Some(delay) = elections.last().map(|at| *start - **at).filter(|delay| *delay <= ELECTION_WINDOW) {
-            let trigger = Trigger::Becomes { node: None, role: TriggerRole::Primary, nth: elections.len() as u32 };
+            let trigger = Trigger::Becomes { node: None, role: TriggerRole::Leader, nth: elections.len() as u32 };
             (timed.when, timed.at) = (Some(trigger), Duration::from_millis(delay.as_millis() as u64));
         }
     }

@@ -235,7 +235,7 @@ impl Reduction<'_> {
             return false;
         }
         if loaded.faults.is_empty() {
-            let time = loaded.scenario.time.div_f64(factor);
+            let time = loaded.scenario.duration.div_f64(factor);
             loaded = loaded.ending_at(time, &self.landmarks);
         }
         self.improve_with(vec![loaded], &[Aim::Pinned], LOAD_TRIES).is_some()

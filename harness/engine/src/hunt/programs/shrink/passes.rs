@@ -94,8 +94,8 @@ impl Reduction<'_> {
 
     /// Whether a candidate saves enough to be worth a run: a fault, or a share of the time.
     fn is_gain(&self, candidate: &Candidate) -> bool {
-        let max = self.best.scenario.time * if self.is_exact { 9 } else { 8 } / 10;
-        candidate.faults.len() < self.current().faults.len() || candidate.scenario.time <= max
+        let max = self.best.scenario.duration * if self.is_exact { 9 } else { 8 } / 10;
+        candidate.faults.len() < self.current().faults.len() || candidate.scenario.duration <= max
     }
 
     /// Tries a candidate that differs from the best run only at its end, so that other seeds are of no use.
@@ -216,7 +216,7 @@ impl Reduction<'_> {
     fn lower_rate(&mut self, min: f64) {
         while self.operations() > FEW_OPERATIONS && !self.best.scenario.workload.has_own_pace() {
             let (current, operations) = (self.current(), self.operations());
-            let measured = f64::from(operations) / current.scenario.time.as_secs_f64();
+            let measured = f64::from(operations) / current.scenario.duration.as_secs_f64();
             let rate = current.scenario.workload.rate().unwrap_or(measured);
             let mut rates: Vec<f64> = [8.0, 2.0].map(|factor| (rate / factor).round().max(min)).into();
             rates.dedup();

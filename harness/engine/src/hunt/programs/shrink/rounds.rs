@@ -121,7 +121,7 @@ impl Reduction<'_> {
                 }
                 merged.faults.push(timed);
             }
-            merged.scenario.time = start + rounds.duration(round);
+            merged.scenario.duration = start + rounds.duration(round);
         }
         merged.scenario.limits.round = None;
         self.improve(vec![merged]);
@@ -143,7 +143,7 @@ impl Candidate {
         let faults = kept.iter().map(|round| std::mem::take(&mut faults[*round])).collect();
         candidate.faults = rounds.join(faults);
         candidate.faults.sort_by_key(|timed| timed.number);
-        candidate.scenario.time = kept.iter().map(|round| rounds.duration(*round)).sum();
+        candidate.scenario.duration = kept.iter().map(|round| rounds.duration(*round)).sum();
         candidate
     }
 }
@@ -154,7 +154,7 @@ fn split_and_clip(rounds: Rounds, faults: &[TimedFault]) -> Vec<Vec<TimedFault>>
     for (round, faults) in split.iter_mut().enumerate() {
         faults.retain_mut(|timed| {
             let left = rounds.duration(round).saturating_sub(timed.min_wait());
-            timed.lasts = timed.lasts.min(left);
+            timed.duration = timed.duration.min(left);
             left >= Duration::from_millis(1)
         });
     }

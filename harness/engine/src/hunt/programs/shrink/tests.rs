@@ -32,7 +32,7 @@ impl FakeSimulator {
     fn outcome(&self, scenario: &Scenario) -> RunOutcome {
         let (checker, signatures) = ("fake".into(), vec![String::new()]);
         let check = FailedCheck::new(checker, signatures, self.class, String::new());
-        let operations = [(scenario.workload.rate().unwrap() * scenario.time.as_secs_f64()) as u32, 0, 0];
+        let operations = [(scenario.workload.rate().unwrap() * scenario.duration.as_secs_f64()) as u32, 0, 0];
         let failed = Vec::from_iter((self.fails)(scenario).map(|_| check));
         RunOutcome { failed, operations, situation: Some(Default::default()), ..Default::default() }
     }
@@ -68,7 +68,7 @@ fn find(scenario: &Scenario, kind: Kind) -> Option<TimedFault> {
 /// The clock of a run of several rounds, which ends with the round of its violation.
 fn clock(scenario: &Scenario, violation: Option<Duration>) -> Option<ScheduleClock> {
     let rounds = scenario.rounds();
-    let violation = violation.filter(|at| rounds.count() > 1 && *at < scenario.time)?;
+    let violation = violation.filter(|at| rounds.count() > 1 && *at < scenario.duration)?;
     let mut events = Vec::new();
     for round in 0..=rounds.containing(violation) {
         let time = Time(rounds.start(round).as_nanos() as u64);
@@ -97,7 +97,7 @@ fn reduce(
     let landmarks = &|scenario: &Scenario, _: &RunOutcome| Landmarks {
         clock: clock(scenario, fails(scenario)),
         faults: Default::default(),
-        violation: fails(scenario).filter(|at| *at < scenario.time),
+        violation: fails(scenario).filter(|at| *at < scenario.duration),
         starts: schedule(scenario).iter().map(|timed| (timed.number, start(timed))).collect(),
         elections: vec![ELECTION],
         max_affected: Some(schedule(scenario).iter().map(|timed| victims(timed).len()).max().unwrap_or(0)),
@@ -126,15 +126,16 @@ const DENSE: &str = "{at: 1s, duration: 100ms, pause: n1, times: 9, every: 1s}, 
 #[test]
 fn the_end_is_cut_first_and_then_every_dimension_shrinks() {
     let (original, shrunk, runs) = shrink(DENSE, Class::Bug, |scenario| {
-        let at = find(scenario, Kind::Crash)?.at + Duration::from_secs(1);
-        (scenario.workload.concurrency() >= 2 && scenario.workload.rate()? >= 5.0 && at < scenario.time).then_some(at)
+        let at = find(scenario, Kind::Kill)?.at + Duration::from_secs(1);
+        (scenario.workload.concurrency() >= 2 && scenario.workload.rate()? >= 5.0 && at < scenario.duration)
+            .then_some(at)
     });
     let cut = &runs[0];
-    assert_eq!((cut.time.as_millis(), cut.seed, &cut.workload), (10_700, original.seed, &original.workload));
+    assert_eq!((cut.duration.as_millis(), cut.seed, &cut.workload), (10_700, original.seed, &original.workload));
     assert_eq!((schedule(cut).len(), &schedule(cut)[..9]), (10, &schedule(&original)[..9]));
     assert!(runs[1].workload.rate() < original.workload.rate());
-    assert_eq!((schedule(&runs[2]).len(), runs[2].time.as_millis()), (1, 1_400));
-    assert_eq!((schedule(&shrunk).len(), shrunk.time.as_millis(), shrunk.target.nodes()), (1, 1_400, 3));
+    assert_eq!((schedule(&runs[2]).len(), runs[2].duration.as_millis()), (1, 1_400));
+    assert_eq!((schedule(&shrunk).len(), shrunk.duration.as_millis(), shrunk.target.nodes()), (1, 1_400, 3));
     assert_eq!(victims(&schedule(&shrunk)[0]), ["n3"]);
     let workload = &shrunk.workload;
     assert_eq!((shrunk.clients, workload.concurrency(), workload.keys(), workload.rate()), (1, 2, 1, Some(5.0)));
@@ -143,7 +144,7 @@ fn the_end_is_cut_first_and_then_every_dimension_shrinks() {
 
 #[test]
 fn a_violation_without_a_time_is_cut_by_bisection() {
-    let (_, _, runs) = shrink(DENSE, Class::Bug, |scenario| find(scenario, Kind::Crash).map(|_| Duration::MAX));
+    let (_, _, runs) = shrink(DENSE, Class::Bug, |scenario| find(scenario, Kind::Kill).map(|_| Duration::MAX));
     let lengths: Vec<usize> = runs.iter().take(5).map(|run| schedule(run).len()).collect();
     assert_eq!(lengths, [15, 7, 11, 9, 10]);
 }
@@ -151,14 +152,14 @@ fn a_violation_without_a_time_is_cut_by_bisection() {
 #[test]
 fn a_failure_to_recover_keeps_its_nodes_and_its_time_to_recover() {
     let (original, shrunk, _) =
-        shrink(DENSE, Class::Unavailable, |scenario| find(scenario, Kind::Crash).map(|_| Duration::MAX));
-    let quiet = |scenario: &Scenario| scenario.time - schedule(scenario).last().unwrap().end();
+        shrink(DENSE, Class::Unavailable, |scenario| find(scenario, Kind::Kill).map(|_| Duration::MAX));
+    let quiet = |scenario: &Scenario| scenario.duration - schedule(scenario).last().unwrap().end();
     assert_eq!((schedule(&shrunk).len(), quiet(&shrunk), shrunk.target.nodes()), (1, quiet(&original), 5));
 }
 
 #[test]
 fn a_minority_of_victims_stays_a_minority() {
-    let fails = |scenario: &Scenario| find(scenario, Kind::Crash).map(|timed| timed.end());
+    let fails = |scenario: &Scenario| find(scenario, Kind::Kill).map(|timed| timed.end());
     assert_eq!(shrink("{at: 1s, duration: 1s, kill: [n1, n2]}", Class::Bug, fails).1.target.nodes(), 5);
     assert_eq!(shrink("{at: 1s, duration: 1s, kill: n2}", Class::Bug, fails).1.target.nodes(), 3);
 }
@@ -167,8 +168,8 @@ fn a_minority_of_victims_stays_a_minority() {
 fn a_fault_that_depends_on_an_election_gets_a_trigger() {
     let faults = "{at: 5s, duration: 1s, kill: n1}, {at: 5500ms, duration: 100ms, pause: n2}";
     let (_, shrunk, _) = shrink(faults, Class::Bug, |scenario| {
-        let kill = find(scenario, Kind::Crash)?;
-        (kill.when.is_some() || find(scenario, Kind::Pause).is_some()).then_some(start(&kill) + kill.lasts)
+        let kill = find(scenario, Kind::Kill)?;
+        (kill.when.is_some() || find(scenario, Kind::Pause).is_some()).then_some(start(&kill) + kill.duration)
     });
     let [kill] = &schedule(&shrunk)[..] else { panic!("{}", shrunk.to_yaml()) };
     assert!(matches!(kill.when, Some(Trigger::Becomes { nth: 1, .. })) && kill.at.as_millis() == 10, "{kill:?}");
@@ -178,7 +179,7 @@ fn a_fault_that_depends_on_an_election_gets_a_trigger() {
 fn a_run_that_needs_luck_gets_many_seeds_with_its_last_fault() {
     let (_, shrunk, _) = shrink(DENSE, Class::Bug, |scenario| {
         let is_first_run = scenario.seed == Some(1) && schedule(scenario).len() >= 10;
-        let at = find(scenario, Kind::Crash)?.at + Duration::from_millis(500);
+        let at = find(scenario, Kind::Kill)?.at + Duration::from_millis(500);
         (is_first_run || scenario.seed == Some(15)).then_some(at)
     });
     assert_eq!((schedule(&shrunk).len(), shrunk.seed), (1, Some(15)));
@@ -188,7 +189,7 @@ fn a_run_that_needs_luck_gets_many_seeds_with_its_last_fault() {
 fn a_run_that_needs_no_luck_gets_no_further_seeds() {
     let (_, shrunk, runs) = shrink(DENSE, Class::Bug, |scenario| {
         let pauses = schedule(scenario).iter().filter(|timed| timed.fault.kind() == Kind::Pause).count();
-        find(scenario, Kind::Crash).filter(|_| pauses >= 5).map(|timed| timed.end())
+        find(scenario, Kind::Kill).filter(|_| pauses >= 5).map(|timed| timed.end())
     });
     assert_eq!(schedule(&shrunk).len(), 6);
     assert_eq!(runs.iter().filter_map(|run| run.seed).max(), Some(3));
@@ -208,7 +209,7 @@ fn a_run_with_fewer_rounds_may_fail_before_its_last_one() {
 /// The original and the hardened scenario of a bug that needs a kill. Without a pause, only the first seed fails.
 fn harden_fragile_kill(keys: &str) -> (Scenario, Scenario) {
     let fails = |scenario: &Scenario| {
-        find(scenario, Kind::Crash)?;
+        find(scenario, Kind::Kill)?;
         (scenario.seed == Some(1) || find(scenario, Kind::Pause).is_some()).then_some(Duration::MAX)
     };
     let (original, robust, _) = reduce(keys, Class::Bug, fails, |shrinker, run| {
@@ -250,7 +251,7 @@ fn a_fragile_run_gets_back_only_the_faults_that_make_it_reliable() {
 fn a_run_that_fails_with_a_third_of_the_seeds_gets_no_faults_back() {
     let keys = "faults: [{at: 5s, duration: 1s, pause: n1}, {at: 7s, duration: 1s, kill: n2}]";
     let fails = |scenario: &Scenario| {
-        find(scenario, Kind::Crash)?;
+        find(scenario, Kind::Kill)?;
         (scenario.seed? % 3 == 1 || find(scenario, Kind::Pause).is_some()).then_some(Duration::MAX)
     };
     let (_, robust, _) = reduce(keys, Class::Bug, fails, |shrinker, run| {

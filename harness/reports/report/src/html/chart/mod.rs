@@ -12,7 +12,6 @@ pub(super) mod source;
 use std::collections::BTreeMap;
 
 use duress_checker_api::{Bar, FaultSpan, Report, RunView, Verdict};
-use duress_core::history::fault_names::standard_description;
 use duress_core::history::{EventKind, Host, Operation, Outcome, Stage, Time, Value};
 use duress_core::text::shorten;
 use serde::Serialize;
@@ -288,7 +287,7 @@ fn aggregated(
 fn band(fault: &FaultSpan) -> Option<Band> {
     Some(Band {
         kind: fault.kind.to_string(),
-        what: standard_description(&fault.what),
+        what: fault.what.clone(),
         from: micros(fault.start?),
         to: fault.end.map(micros),
         verified: !fault.evidence.is_empty() && fault.evidence.iter().all(|evidence| evidence.proven),
@@ -415,7 +414,7 @@ fn anomalies(
     }
     for fault in run.faults.iter().filter(|fault| fault.evidence.iter().any(|evidence| !evidence.proven)) {
         let (Some(from), end) = (fault.start, fault.end.unwrap_or(run.end)) else { continue };
-        let what = format!("Unverified fault: {}", standard_description(&fault.what));
+        let what = format!("Unverified fault: {}", fault.what);
         found.push(Anomaly { from: micros(from), to: micros(end), what, operations: Vec::new(), impossible: None });
     }
     found.truncate(MAX_ANOMALIES);
