@@ -7,6 +7,7 @@ The exit code is 1 if a replay is not exact, a bug that remains is not found, or
 import argparse
 import json
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -94,8 +95,8 @@ class Trial:
             return {"rate": "not found"}
         text = (self.checkout / hunt["findings"][0]["repro"]).read_text()
         (self.checkout / REPRO).write_text(text)
-        rate = json.loads(text.partition("# duress-reproduction: ")[2].partition("\n")[0]).get("rate")
-        row = {"rate": f"{rate['shown']} of {rate['reached']}" if rate else "none"}
+        rate = re.search(r"^    rate: \{shown: (\d+), reached: (\d+)", text, re.MULTILINE)
+        row = {"rate": f"{rate[1]} of {rate[2]}" if rate else "none"}
         if arguments.bundles:
             self.duress("bundle", f"bundle {REPRO} --standalone --allow-programs -o ../bug.zip")
 

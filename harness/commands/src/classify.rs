@@ -69,12 +69,12 @@ pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
         let result = json::ClassifyOutput {
             class: class.to_string(),
             runs: runs.into(),
-            cut: json::PartitionedRow {
+            partitioned: json::PartitionedRow {
                 reads_served: reads,
                 changes_served: writes,
                 inconsistent_runs: partition_violations,
             },
-            whole: json::ConnectedRow {
+            connected: json::ConnectedRow {
                 read_round_trips: read,
                 change_round_trips: write,
                 inconsistent_runs: slow_link_violations,

@@ -104,14 +104,14 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
     if args.scenario_args.json {
         let side = |scenario: &Scenario, violations: u64| json::SideRow {
             what: scenario::describe(scenario).to_string(),
-            promises: scenario.target.facts().promises.to_string(),
-            broke: violations,
+            guarantees: scenario.target.facts().promises.to_string(),
+            violations: violations,
         };
         let result = json::CompareOutput {
             runs,
             a: side(&one, a),
             b: side(&other, b),
-            figures: rows,
+            metrics: rows,
             real_runs: backend.map(|_| real_runs.iter().map(Into::into).collect()),
         };
         console::json(Some(&one), &result);

@@ -65,7 +65,7 @@ pub(crate) fn conform(args: &ConformArgs) -> Result<ExitCode, Failure> {
                 as_expected: problems.is_empty(),
                 wrong: problems.iter().map(|problem| problem.description.clone()).collect(),
                 mismatches: problems,
-                worlds: backends.iter().map(ToString::to_string).collect(),
+                backends: backends.iter().map(ToString::to_string).collect(),
                 runs: runs.iter().map(ToString::to_string).collect(),
             });
             continue;

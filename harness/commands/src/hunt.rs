@@ -180,7 +180,7 @@ pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let hunt = run(args, &scenario, &request, &|_| {})?;
     let page = hunt.directory.as_ref().map(|directory| directory.report()).filter(|_| !args.reports.no_report);
     if as_json {
-        let mut output = hunt.output();
+        let mut output = hunt.report();
         output.report = page.filter(|page| page.is_file()).map(|page| page.to_string_lossy().into_owned());
         console::json(Some(&hunt.scenario), &output);
     } else {
@@ -226,7 +226,7 @@ pub(crate) fn print_findings(hunt: &FinishedHunt) {
     // The counterexample of state machines is minimal.
     let max_steps = if console::options().verbose || totals.processes.is_none() { usize::MAX } else { MAX_STEPS };
     for finding in &totals.findings {
-        println!("\n{}\n  Replay: {}", finding.describe(totals.runs, max_steps), hunt.replay_command(finding));
+        println!("\n{}\n  Replay: {}", finding.describe(totals.runs, max_steps), finding.replay.clone());
     }
 }
 
@@ -235,7 +235,7 @@ fn print(hunt: &FinishedHunt) {
     print_findings(hunt);
     println!();
     totals.overview().iter().for_each(|(label, value)| println!("{label}: {value}"));
-    let output = hunt.output();
+    let output = hunt.report();
     if options.verbose {
         for matrix in coverage::matrices(&output.coverage) {
             println!("\n{}", terminal::rendered(Builder::from(matrix), options));
@@ -257,5 +257,5 @@ fn print(hunt: &FinishedHunt) {
     if let Some(file) = &hunt.undecided {
         println!("First inconclusive run: {} replay {} --trace", program::name(), shell_path(file));
     }
-    println!("{}", hunt.closing_text());
+    println!("{}", hunt.report().conclusion());
 }

@@ -260,7 +260,7 @@ fn results(scenario: &Scenario, report: &ModelCheckReport) -> json::ModelOutput 
             .map(|step| json::ModelStep { what: step.action.to_string(), then: step.effects.clone() })
             .collect();
         json::ModelTrace {
-            broken: failure_path.property.to_string(),
+            property: failure_path.property.to_string(),
             start: failure_path.start.to_string(),
             steps,
             end: failure_path.end.to_string(),

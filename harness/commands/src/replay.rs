@@ -66,7 +66,7 @@ pub(crate) struct ReplayArgs {
     /// off [default: 5s for state machines; for programs 0s, or 30s if another build of Duress simulated them]
     #[arg(long, value_name = "DURATION")]
     pub(crate) search: Option<String>,
-    /// Answer whether the checkout's programs still have the repro's bug. The exit code is 0 if it is fixed, 1 if it is still
+    /// Answer whether the current code still has the repro's bug. The exit code is 0 if it is fixed, 1 if it is still
     /// broken, and 2 if too few runs reached its situation within --search [default: 10m]
     #[arg(long, conflicts_with_all = ["until", "branch"])]
     pub(crate) check_fix: bool,
@@ -84,14 +84,6 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let (backend, allow_programs, stretch) = (args.backend.as_deref(), args.allow_programs, args.stretch);
     let planner = ReplayPlanner { engine: engine(), backend, allow_programs, stretch, checks_fix: args.check_fix };
     let plan = duress_bundle::plan_replay(&planner, &args.file, &args.out)?;
-    let has_machines = match &plan {
-        ReplayPlan::Machines(..) => true,
-        ReplayPlan::Programs(_) => false,
-        ReplayPlan::Cluster(replay) => replay.stretch.is_some(),
-    };
-    if args.check_fix && has_machines {
-        return Err(Failure::Usage("--check-fix needs a repro of programs; for state machines, use --search".into()));
-    }
     match plan {
         ReplayPlan::Machines(repro, source) => simulated::replay(&repro, source, args),
         ReplayPlan::Programs(repro) => programs::replay(&repro, args),
@@ -124,9 +116,11 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
         let option = if args.trace { "--trace" } else { "--branch" };
         return Err(Failure::Usage(format!("{option} needs the simulator, and this replay runs on a real cluster")));
     }
-    if args.search.is_some() && replay.stretch.is_some() {
-        let message = "--search needs the simulator for a repro of state machines; on a real cluster, use --runs";
-        return Err(Failure::Usage(message.into()));
+    if (args.check_fix || args.search.is_some()) && replay.stretch.is_some() {
+        let option = if args.check_fix { "--check-fix" } else { "--search" };
+        let message =
+            format!("{option} needs the simulator for a repro of state machines; on a real cluster, use --runs");
+        return Err(Failure::Usage(message));
     }
     let follow_up = FollowUp::requested(args, !property.name().is_empty())?;
     if !args.json {
@@ -137,7 +131,7 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
         if args.json {
             runs.push(json::ReplayRow {
                 run: directory.path().to_string_lossy().into_owned(),
-                said: outcome.to_string(),
+                result: outcome.to_string(),
             });
         } else {
             println!("{number:>4} of {}: {outcome}   {}", args.times, directory.path().display());

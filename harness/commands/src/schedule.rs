@@ -131,7 +131,7 @@ fn as_json(scenario: &Scenario, seed: u64, rows: &[(&TimedFault, Option<Duration
             at_ms: timed.when.is_none().then(|| ms(timed.at)),
             after_ms: timed.when.as_ref().map(|_| ms(timed.at)),
             earliest_ms: earliest.map(ms),
-            lasts_ms: ms(timed.duration),
+            duration_ms: ms(timed.duration),
             kind: timed.fault.kind().name().to_string(),
             what: timed.fault.to_string(),
         })
@@ -139,7 +139,7 @@ fn as_json(scenario: &Scenario, seed: u64, rows: &[(&TimedFault, Option<Duration
     json::ScheduleOutput {
         scenario: scenario.name.to_string(),
         seed,
-        time_ms: ms(scenario.duration),
+        duration_ms: ms(scenario.duration),
         recovery_ms: ms(scenario.limits.recovery),
         healed_first: match scenario.limits.heal {
             Some(Heal::Quorum) => scenario.target.quorum(),

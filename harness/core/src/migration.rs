@@ -6,7 +6,9 @@
 pub mod clusters;
 pub mod corpus;
 pub mod history;
+pub mod hunts;
 pub mod names;
+pub mod repro;
 pub mod results;
 pub mod scenario;
 pub mod simulation;

@@ -67,11 +67,11 @@ pub mod tools;
 pub use builder::{ScenarioBuilder, scenario};
 pub use duress_checker_api::{Results, Verdict};
 pub use duress_core::seed::Seed;
-pub use duress_engine::hunt::{Finding, HuntOptions, HuntReport, Search};
+pub use duress_engine::hunt::{HuntOptions, HuntReport, HuntStats, Search};
 pub use duress_engine::program::built_from;
 pub use duress_engine::replay::{ReplayOptions, ReplayReport};
 pub use duress_engine::{Engine, Failure as Error};
-pub use duress_hunt::{Divergence, Property, Repro, Shrunk, Totals, Violation};
+pub use duress_hunt::{CaseSize, Divergence, Finding, Property, Repro};
 pub use duress_linearizability as linearizability;
 pub use duress_scenario::Scenario;
 pub use plugins::{Plugins, Targets};
@@ -81,6 +81,8 @@ pub use {serde, serde_json};
 
 #[cfg(feature = "cli")]
 pub use cli::main;
+#[cfg(feature = "run")]
+pub use real::{ProcessReplay, RunOptions, hunt_processes, replay_processes, run};
 #[cfg(any(feature = "formats", feature = "run"))]
 pub use report::CheckReport;
 #[cfg(feature = "formats")]
@@ -88,11 +90,6 @@ pub use {
     checking::{check, check_run},
     duress_check::{Input as CheckInput, Model as CheckModel, Options as CheckOptions},
     duress_formats as formats,
-};
-#[cfg(feature = "run")]
-pub use {
-    duress_engine::hunt::output as hunt_output,
-    real::{ProcessReplay, RunOptions, hunt_processes, replay_processes, run},
 };
 #[cfg(feature = "model-check")]
 pub use {

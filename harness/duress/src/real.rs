@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use duress_checker_api::{Results, Verdict};
 use duress_engine::hunt::HuntOptions;
-use duress_engine::hunt::output::HuntOutput;
+use duress_engine::hunt::HuntReport;
 use duress_engine::{Failure, exit, files};
 use duress_scenario::format_duration;
 use serde::Deserialize;
@@ -84,7 +84,7 @@ pub fn run(scenario: &ScenarioBuilder, options: &RunOptions) -> Result<CheckRepo
 ///
 /// # Errors
 /// If the scenario or an option is invalid, the binary cannot be started, or no run can be carried out.
-pub fn hunt_processes(scenario: &ScenarioBuilder, hunt: &HuntOptions, run: &RunOptions) -> Result<HuntOutput, Failure> {
+pub fn hunt_processes(scenario: &ScenarioBuilder, hunt: &HuntOptions, run: &RunOptions) -> Result<HuntReport, Failure> {
     let out = hunt.out.as_ref().or(run.out.as_ref());
     let out =
         out.ok_or_else(|| Failure::Usage("a hunt of processes needs a directory for its runs; set `out`".into()))?;
@@ -104,7 +104,13 @@ pub fn hunt_processes(scenario: &ScenarioBuilder, hunt: &HuntOptions, run: &RunO
     arguments.extend(given.into_iter().filter_map(|(flag, value)| Some([flag.into(), value?])).flatten());
     arguments.extend(hunt.keep_going.then(|| "--keep-going".into()));
     arguments.extend(run.stop_on_violation.then(|| "--stop-on-violation".into()));
-    call(&RunOptions { backend: run.backend.clone().or(Some("local".into())), ..run.clone() }, arguments, out)
+    let run = RunOptions { backend: run.backend.clone().or(Some("local".into())), ..run.clone() };
+    let mut report: HuntReport = call(&run, arguments, out)?;
+    for finding in &mut report.findings {
+        let Some(path) = &finding.path else { continue };
+        finding.repro = duress_hunt::Repro::from_text(String::from_utf8_lossy(&files::read(path)?).into_owned());
+    }
+    Ok(report)
 }
 
 /// The result of [`replay_processes`].

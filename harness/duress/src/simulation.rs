@@ -5,8 +5,8 @@ use std::path::Path;
 use duress_engine::hunt::{Hunt, HuntOptions, HuntReport, HuntRequest};
 #[cfg(feature = "model-check")]
 use duress_engine::model_check::{ModelCheck, ModelCheckOptions, ModelCheckReport};
-use duress_engine::replay::{ReplayOptions, ReplayReport, ReproSource};
-use duress_engine::{Engine, Failure, files};
+use duress_engine::replay::{ReplayOptions, ReplayReport};
+use duress_engine::{Engine, Failure, assemble, files, replay};
 use duress_hunt::Repro;
 
 use crate::ScenarioBuilder;
@@ -20,7 +20,7 @@ use crate::ScenarioBuilder;
 /// If the scenario or an option is invalid, the target cannot be simulated, or a repro file cannot be written.
 pub fn hunt(scenario: &ScenarioBuilder, options: &HuntOptions) -> Result<HuntReport, Failure> {
     let request = HuntRequest::simulated(options.clone());
-    Ok(Hunt::new(&scenario.engine, &scenario.build()?, &request, &|_| {})?.run()?.into())
+    Ok(Hunt::new(&scenario.engine, &scenario.build()?, &request, &|_| {})?.run()?.report())
 }
 
 /// Simulates a repro from [`Finding::repro`](crate::Finding::repro) or [`read_repro`], and reports whether its violation
@@ -29,7 +29,12 @@ pub fn hunt(scenario: &ScenarioBuilder, options: &HuntOptions) -> Result<HuntRep
 /// # Errors
 /// If the repro needs a plugin that is not in `plugins`, or repeated simulations differ from each other.
 pub fn replay(plugins: impl Into<Engine>, repro: &Repro, options: &ReplayOptions) -> Result<ReplayReport, Failure> {
-    duress_engine::replay::replay(&plugins.into(), repro, ReproSource::File { edited: None }, options, &drop)
+    let engine = plugins.into();
+    let (mut parsed, source) = replay::parse(&engine, repro.as_str().as_bytes(), "the repro", Path::new("FILE"))?;
+    if repro.is_own() {
+        assemble::allow_programs(&mut parsed.case.scenario);
+    }
+    replay::replay(&engine, &parsed, source, options, &drop)
 }
 
 /// Reads a `*.repro.yaml` file.
@@ -38,8 +43,9 @@ pub fn replay(plugins: impl Into<Engine>, repro: &Repro, options: &ReplayOptions
 /// If the file is unreadable or malformed, or needs a plugin that is not in `plugins`.
 pub fn read_repro(plugins: impl Into<Engine>, path: impl AsRef<Path>) -> Result<Repro, Failure> {
     let path = path.as_ref();
-    let (repro, _) = duress_engine::replay::parse(&plugins.into(), &files::read(path)?, &path.to_string_lossy(), path)?;
-    Ok(repro)
+    let bytes = files::read(path)?;
+    replay::parse(&plugins.into(), &bytes, &path.to_string_lossy(), path)?;
+    Ok(Repro::from_text(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
 /// Explores every state that a small cluster can reach within the bounds in `options`.

@@ -10,7 +10,6 @@ mod finding;
 mod finished;
 mod machines;
 mod options;
-pub mod output;
 #[cfg(feature = "run")]
 mod programs;
 mod report;
@@ -20,9 +19,11 @@ mod store;
 
 pub use driver::Hunt;
 pub use executor::{HuntEvent, Notify, Overtime};
-pub use finding::Finding;
 pub use finished::FinishedHunt;
 pub use options::{HuntOptions, HuntRequest, Resume, Search};
 #[cfg(feature = "run")]
-pub use programs::{FixAnswer, FixCheck, FixReport, Goal};
-pub use report::HuntReport;
+pub use programs::{FixCheck, FixReport, Goal};
+pub use report::{
+    AsWrittenRow, CoverageRow, HuntReport, HuntStats, KnownFindingRow, OutcomeCounts, RealHuntRow, UndecidedRow,
+};
+pub use store::write_findings;

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use duress_hunt::Envelope;
+use duress_hunt::{Repro, ReproFields};
 use serde::{Deserialize, Serialize};
 use serde_yaml::Value;
 
@@ -84,16 +84,15 @@ impl Project {
         if !file.is_file() {
             return None;
         }
-        match Envelope::parse(&files::read(file).ok()?).ok()? {
-            Some(envelope) => Project::in_envelope(&envelope),
+        #[derive(Deserialize)]
+        struct Recording {
+            project: Option<Project>,
+        }
+        match Repro::open(&files::read(file).ok()?).ok()? {
+            Some(repro) => repro.read::<ReproFields<Recording>>().ok()?.recording.project,
             None if is_stored_scenario(file) => Project::of_run(file.canonicalize().ok()?.parent()?),
             None => None,
         }
-    }
-
-    /// The checkout in which the hunt of a repro ran.
-    pub(crate) fn in_envelope(envelope: &Envelope) -> Option<Project> {
-        envelope.source.clone().map(|(root, file)| Project { root, file })
     }
 
     /// The nearest checkout at or above the first of these directories that lies in one.

@@ -28,10 +28,10 @@ pub use header::ReproHeader;
 pub use plan::{ReplayPlan, ReplayPlanner};
 #[cfg(feature = "run")]
 pub use provenance::Provenance;
-pub use report::{NearbyReport, ReplayReport};
+pub use report::{FixAnswer, NearbyReport, ReplayReport};
 #[cfg(feature = "run")]
 pub(crate) use reproduction::idle_faults;
-pub use reproduction::{Rate, Reproduction, Situation, TargetOrigin};
+pub use reproduction::{Reproduction, Situation, TargetOrigin};
 pub use source::{ReproSource, finding_in, parse, runs_programs, stored_simulation};
 #[cfg(feature = "run")]
 pub use variables::VariableSearch;

@@ -36,6 +36,13 @@ pub fn resolve(engine: &Engine, file: Option<&Path>, options: &Options) -> Resul
 pub fn resolve_from(engine: &Engine, file: &Path, options: &Options, starts: &[PathBuf]) -> Result<Scenario, Failure> {
     let (definitions, overrides) = (engine.definitions(), options.overrides().map_err(usage)?);
     let (mut bytes, name) = (read(file)?, file.display().to_string());
+    if Repro::open(&bytes)
+        .map_err(|problem| Failure::Usage(format!("{name}: {problem}")))?
+        .is_some_and(|repro| repro.is_of_machines())
+    {
+        let replay = engine.frontend().command_line("replay", file);
+        return Err(Failure::Usage(format!("{name} is a repro file, not a scenario; use `{replay}`")));
+    }
     if let (Some(recorded), Ok(text)) = (Project::recorded_for(file), std::str::from_utf8(&bytes)) {
         bytes = recorded.localize(engine, text, starts).1.into();
     }
@@ -44,13 +51,7 @@ pub fn resolve_from(engine: &Engine, file: &Path, options: &Options, starts: &[P
         let upgraded = if project::is_stored_scenario(file) { upgraded(engine, &bytes) } else { None };
         upgraded.and_then(|text| parse(text.as_bytes()).ok()).ok_or(error)
     });
-    parsed.map(trusted).map_err(|error| {
-        if Repro::parse(&bytes, &name, &definitions).is_err() {
-            return usage(error);
-        }
-        let replay = engine.frontend().command_line("replay", file);
-        Failure::Usage(format!("{name} is a repro file, not a scenario; use `{replay}`"))
-    })
+    parsed.map(trusted).map_err(usage)
 }
 
 /// The scenario in a YAML text, with `options` applied.

@@ -1,9 +1,9 @@
-//! The format version of `checkpoint.json`, `inputs.json` and `validate.json`.
+//! The format version of the JSON files of runs, hunts, suites and validations.
 
 use serde::{Deserialize, Serialize};
 
 /// The format that this version writes. A file without one has format 1.
-const FORMAT: u64 = 1;
+const FORMAT: u64 = 2;
 
 /// A JSON object with the additional field `format`.
 #[derive(Debug, Deserialize, Serialize)]
@@ -27,7 +27,7 @@ pub fn require_known(json: &[u8]) -> Result<(), String> {
         format: serde_json::Value,
     }
     match serde_json::from_slice(json) {
-        Ok(Header { format }) if format != FORMAT => {
+        Ok(Header { format }) if !format.as_u64().is_some_and(|format| (1..=FORMAT).contains(&format)) => {
             Err(format!("unsupported format {format}; this version of Duress reads format {FORMAT}, so upgrade it"))
         }
         _ => Ok(()),

@@ -8,6 +8,7 @@
 //! This crate does not inject, verify or heal faults.
 
 mod admin;
+mod coverage;
 mod defaults;
 mod disk_scope;
 mod effect;
@@ -29,6 +30,7 @@ mod trigger;
 mod watcher;
 
 pub use admin::{AdminFault, Damage, DataFault};
+pub use coverage::{Coverage, Situation};
 pub use disk_scope::DiskScope;
 pub use duress_core::seed::DelayDistribution;
 pub use duress_deploy_api::traps::{DiskCall, ProgramEvent};

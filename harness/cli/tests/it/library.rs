@@ -47,9 +47,9 @@ fn a_program_is_hunted_replayed_and_bundled() {
         duress::hunt_processes(&scenario, &HuntOptions { shrink: Duration::ZERO, ..HuntOptions::seeds(1) }, &run)
             .unwrap();
     assert_eq!((hunt.verdict, hunt.findings[0].signature.as_str()), (Verdict::Invalid, "lost"), "{hunt:?}");
-    let replay = duress::replay_processes(hunt.findings[0].repro.as_ref().unwrap(), 1, &run).unwrap();
+    let replay = duress::replay_processes(hunt.findings[0].path.as_ref().unwrap(), 1, &run).unwrap();
     assert_eq!((replay.verdict, replay.same_run), (Verdict::Invalid, Some(true)), "{replay:?}");
-    assert_eq!(workspace.run(&format!("bundle {} -o b.zip --json", hunt.real.unwrap().directory)).0, 0);
+    assert_eq!(workspace.run(&format!("bundle {} -o b.zip --json", hunt.directory.unwrap().display())).0, 0);
 }
 
 /// Redis without persistence loses its set when it is killed.

@@ -52,7 +52,7 @@ fn a_validation_with_an_unmet_obligation_is_not_safe() {
     workspace.write("s.yaml", &format!("{QUORUM}limits: {{min_ok: 9999}}"));
     for mode in ["--matrix read_quorum=2..2", "--workload register"] {
         let (code, json) = workspace.run(&format!("validate s.yaml {mode} --time-limit 200ms --no-report --json"));
-        assert_eq!((code, json["came"].as_str()), (2, Some("unknown")), "{json}");
+        assert_eq!((code, json["safety"].as_str()), (2, Some("unknown")), "{json}");
         let trial = if json["cells"].is_array() { &json["cells"][0]["trial"] } else { &json["trials"][0] };
         assert!(trial["doubt"].as_str().is_some_and(|doubt| doubt.contains("min_ok")), "{json}");
     }

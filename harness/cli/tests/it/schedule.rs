@@ -18,11 +18,11 @@ fn lists_triggers() {
 }
 
 #[test]
-fn json_keeps_the_released_spellings() {
+fn old_names_give_the_same_schedule() {
     let json = |faults| stdout(&["schedule", "--target", "paxos", "--seed", "1", "--json", "--set", faults]);
     let standard = json("faults=[{when: {becomes: leader}, duration: 1s, kill: leader}]");
     assert_eq!(standard, json("faults=[{when: {becomes: primary}, lasts: 1s, crash: primary}]"));
-    assert!(standard.contains("crash: primary") && !standard.contains("leader"), "{standard}");
+    assert!(standard.contains("kill: leader") && !standard.contains("primary"), "{standard}");
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn a_seed_has_one_timetable() {
     let faults = of("3")["faults"].as_array().expect("a list").clone();
     assert_eq!(faults.len(), 8, "one every five seconds");
     for pair in faults.windows(2) {
-        let end = pair[0]["at_ms"].as_f64().expect("a time") + pair[0]["lasts_ms"].as_f64().expect("a time");
+        let end = pair[0]["at_ms"].as_f64().expect("a time") + pair[0]["duration_ms"].as_f64().expect("a time");
         assert!(end < pair[1]["at_ms"].as_f64().expect("a time"));
     }
 }

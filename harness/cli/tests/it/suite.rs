@@ -86,7 +86,7 @@ fn an_entry_has_the_results_of_the_command_that_it_prints() {
     let entries: Vec<Value> = journal().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!([&entries[0]["outcome"], &entries[1]["outcome"]], ["bug", "inconclusive"]);
     assert!(here.path(entries[0]["report"].as_str().unwrap()).is_file());
-    let command = entries[0]["again"].as_str().unwrap();
+    let command = entries[0]["rerun"].as_str().unwrap();
     let (code, run) = here.run(&format!("{} --json", command.strip_prefix("duress ").unwrap()));
-    assert_eq!((code, &run["story"], &run["again"]), (1, &entries[0]["story"], &entries[0]["again"]));
+    assert_eq!((code, &run["counterexample"], &run["rerun"]), (1, &entries[0]["counterexample"], &entries[0]["rerun"]));
 }

@@ -14,7 +14,7 @@ fn only_overlapping_quorums_are_safe() {
     for cell in cells {
         let quorum = |name: &str| cell["settings"][name].as_str().unwrap().parse::<u64>().unwrap();
         let safe = quorum("read_quorum") + quorum("write_quorum") > 3;
-        assert_eq!(cell["came"], if safe { "safe" } else { "unsafe" }, "{cell:#}");
+        assert_eq!(cell["safety"], if safe { "safe" } else { "unsafe" }, "{cell:#}");
     }
 }
 

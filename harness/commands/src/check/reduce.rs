@@ -66,7 +66,7 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         operations: read.history.operations.len(),
         file: None,
         format: None,
-        kept: None,
+        remaining: None,
         complete: None,
         tries: None,
         lost: None,
@@ -88,7 +88,7 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
         let output = json::ReduceOutput {
             file: Some(args.output.to_string_lossy().into_owned()),
             format: Some(format.name().into()),
-            kept: Some(small.operations.len()),
+            remaining: Some(small.operations.len()),
             complete: Some(complete),
             tries: Some(tries),
             lost: Some(json::losses(&lost)),

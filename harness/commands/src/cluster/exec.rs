@@ -33,7 +33,7 @@ pub(crate) fn exec(args: &ExecArgs) -> Result<ExitCode, Failure> {
         .map_err(|e| Failure::infrastructure("cannot read the program's output", e))?;
     let status = ExitStatus::from_raw(status);
     let code = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1);
-    let object = json::ExecOutput { exit: code, said: String::from_utf8_lossy(&output).into_owned() };
+    let object = json::ExecOutput { exit: code, output: String::from_utf8_lossy(&output).into_owned() };
     args.cluster_args.format.print(&object, || {
         let _ = std::io::stdout().write_all(&output);
     })?;

@@ -105,7 +105,7 @@ pub(crate) fn faults(command: &FaultSubcommand) -> Result<ExitCode, Failure> {
             };
             cluster_args
                 .format
-                .print(&json::FaultOutput { in_force: Some(status.faults.clone()), ..Default::default() }, print_text)
+                .print(&json::FaultOutput { active: Some(status.faults.clone()), ..Default::default() }, print_text)
         }
     }
 }
@@ -146,7 +146,7 @@ fn inject(fault: &Value, options: &InjectArgs) -> Result<ExitCode, Failure> {
     };
     print_evidence(
         &options.cluster_args,
-        &json::FaultOutput { faults: Some(vec![injected.clone()]), in_force: None },
+        &json::FaultOutput { faults: Some(vec![injected.clone()]), active: None },
         &[injected],
         "injected",
         &heals,

@@ -59,7 +59,7 @@ pub(crate) fn leave(MemberArgs { node, cluster_args }: &MemberArgs) -> Result<Ex
         true => format!("{node} {outcome}. Undo this with `{} join`", program::name()),
         false => format!("{node} may not have left; see `{} status`", program::name()),
     };
-    let output = json::FaultOutput { faults: Some(faults.clone()), in_force: None };
+    let output = json::FaultOutput { faults: Some(faults.clone()), active: None };
     print_evidence(cluster_args, &output, &faults, "injected", &footer)
 }
 

@@ -46,7 +46,7 @@ pub(crate) fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
         let rate = before.as_ref().map(|before| rate(before, &snapshot));
         let object = json::StatusOutput {
             cluster: cluster.name.to_string(),
-            look: snapshot.clone(),
+            status: snapshot.clone(),
             violated,
             has_quorum: quorum.map(|quorum| availability.connected >= quorum),
             is_serving: availability.answers.or((availability.connected == 0).then_some(false)),

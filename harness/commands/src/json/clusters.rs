@@ -58,7 +58,7 @@ pub(crate) struct ClusterRow {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct StatusOutput {
     pub(crate) cluster: String,
-    pub(crate) look: RunStatus,
+    pub(crate) status: RunStatus,
     /// Whether the history so far contains a violation.
     pub(crate) violated: bool,
     /// Whether enough nodes run and reach each other. Null if the target declares no quorum.
@@ -90,7 +90,7 @@ pub(crate) struct ExecOutput {
     /// The exit code, or 128 plus the number of the fatal signal.
     pub(crate) exit: i32,
     /// Standard output and standard error.
-    pub(crate) said: String,
+    pub(crate) output: String,
 }
 
 /// The output of `events`.
@@ -121,7 +121,7 @@ pub(crate) struct FaultOutput {
     pub(crate) faults: Option<Vec<FaultEvidence>>,
     /// The active faults.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) in_force: Option<Vec<FaultStatus>>,
+    pub(crate) active: Option<Vec<FaultStatus>>,
 }
 
 /// The output of commands that heal faults.

@@ -1,7 +1,5 @@
 //! Generates `docs/schema/output.json`. The test rewrites the file if `DURESS_WRITE_DOCS` is set.
 
-use duress_checker_api::{Report, Results};
-use duress_real_run::{FaultEvidence, FaultStatus};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
@@ -20,8 +18,8 @@ fn generate() -> Value {
 
     // One output is described by several parts, so only the root states that it is an object.
     let mut parts =
-        vec![("made".to_owned(), envelope), ("error".to_owned(), ErrorOutput::json_schema(generator).into())];
-    let mut conditions = vec![reference("made")];
+        vec![("envelope".to_owned(), envelope), ("error".to_owned(), ErrorOutput::json_schema(generator).into())];
+    let mut conditions = vec![reference("envelope")];
     for (command, schema) in commands {
         let name = format!("command-{command}");
         conditions
@@ -31,21 +29,8 @@ fn generate() -> Value {
     for (_, part) in &mut parts {
         part.as_object_mut().unwrap().remove("type");
     }
-    let released_names = [
-        ("entry", generator.subschema_for::<ListRow>()),
-        ("faults-in-force", generator.subschema_for::<Vec<FaultStatus>>()),
-        ("faults-measured", generator.subschema_for::<Vec<FaultEvidence>>()),
-        ("finding", generator.subschema_for::<duress_engine::hunt::output::FindingRow>()),
-        ("lost", generator.subschema_for::<Vec<LossRow>>()),
-        ("report", generator.subschema_for::<Report>()),
-        ("results", generator.subschema_for::<Results>()),
-        ("side", generator.subschema_for::<SideRow>()),
-        ("size", generator.subschema_for::<duress_engine::hunt::output::SizeRow>()),
-        ("trial", generator.subschema_for::<duress_validate::output::TrialRow>()),
-    ];
     let mut definitions = generator.take_definitions(true);
     definitions.extend(parts);
-    definitions.extend(released_names.map(|(name, schema)| (name.to_owned(), schema.into())));
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "$id": format!("urn:duress:output:{SCHEMA_VERSION}"),

@@ -133,7 +133,7 @@ pub(crate) struct ReduceOutput {
     pub(crate) format: Option<String>,
     /// The number of operations in the output.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) kept: Option<usize>,
+    pub(crate) remaining: Option<usize>,
     /// Whether minimization finished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) complete: Option<bool>,

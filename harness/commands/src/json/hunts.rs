@@ -1,7 +1,7 @@
 //! Outputs of `hunt`, `replay` and `model`.
 
 use duress_checker_api::Verdict;
-pub(crate) use duress_engine::hunt::output::{CoverageRow, HuntOutput, OutcomeCounts};
+pub(crate) use duress_engine::hunt::HuntReport;
 use duress_engine::replay::cluster::ReplayTally;
 use serde::Serialize;
 
@@ -19,7 +19,7 @@ pub(crate) struct ReplayOutput {
     pub(crate) explanation: Option<Vec<String>>,
     /// The counterexample, step by step.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) story: Option<Vec<String>>,
+    pub(crate) counterexample: Option<Vec<String>>,
     /// The number of repetitions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) times: Option<u32>,
@@ -28,7 +28,7 @@ pub(crate) struct ReplayOutput {
     pub(crate) same_run: Option<bool>,
     /// The reason why the trace differs.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) why_another: Option<Option<String>>,
+    pub(crate) difference: Option<Option<String>>,
     /// Sixteen hexadecimal digits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) trace_hash: Option<String>,
@@ -154,7 +154,7 @@ pub(crate) struct ReplayRow {
     /// The run directory.
     pub(crate) run: String,
     /// The result, as a phrase.
-    pub(crate) said: String,
+    pub(crate) result: String,
 }
 
 /// The output of `model`.
@@ -183,7 +183,7 @@ pub(crate) struct ModelOutput {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ModelTrace {
     /// The violated property.
-    pub(crate) broken: String,
+    pub(crate) property: String,
     pub(crate) start: String,
     pub(crate) steps: Vec<ModelStep>,
     pub(crate) end: String,

@@ -1,6 +1,6 @@
 //! The types that `--json` prints. `docs/schema/output.json` is generated from them, doc comments included.
 //!
-//! Field names are a released interface: add fields, but never rename or remove one. A field of type
+//! A field that is renamed or removed needs a new [`SCHEMA_VERSION`]. A field of type
 //! `Option<Option<T>>` is absent in some modes of a command and nullable in the others.
 
 mod clusters;
@@ -28,7 +28,7 @@ pub(crate) use tools::*;
 pub(crate) use validation::*;
 
 /// The version in [`Envelope::schema`].
-pub(crate) const SCHEMA_VERSION: u32 = 1;
+pub(crate) const SCHEMA_VERSION: u32 = 2;
 
 /// The output of one command. Only the types listed below can be printed, so the schema is complete.
 pub(crate) trait CommandOutput: Serialize {
@@ -55,7 +55,7 @@ command_outputs! {
     "conform" => ConformOutput,
     "suite" => SuiteOutput,
     "bisect" => BisectOutput,
-    "hunt" => HuntOutput,
+    "hunt" => HuntReport,
     "shard" => ShardOutput,
     "merge" => MergeOutput,
     "campaign" => CampaignOutput,

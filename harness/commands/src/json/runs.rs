@@ -24,13 +24,13 @@ pub(crate) struct RunOutput {
     /// The reason why a valid verdict is weak evidence.
     pub(crate) caveat: Option<String>,
     /// The counterexample, step by step.
-    pub(crate) story: Vec<String>,
+    pub(crate) counterexample: Vec<String>,
     /// For processes, up to 14 lines: the broken promise, and the events that explain the violation.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(test, schemars(default))]
     pub(crate) excerpt: Vec<String>,
     /// The command that repeats the run.
-    pub(crate) again: String,
+    pub(crate) rerun: String,
     /// The HTML report.
     pub(crate) report: Option<String>,
     pub(crate) anomalies: Vec<AnomalyRecord>,
@@ -45,7 +45,7 @@ pub(crate) struct RunOutput {
 pub(crate) struct ScheduleOutput {
     pub(crate) scenario: String,
     pub(crate) seed: u64,
-    pub(crate) time_ms: f64,
+    pub(crate) duration_ms: f64,
     pub(crate) recovery_ms: f64,
     /// The number of nodes that are healed before the others.
     pub(crate) healed_first: Option<u16>,
@@ -65,7 +65,7 @@ pub(crate) struct ScheduleRow {
     /// The delay after the trigger.
     pub(crate) after_ms: Option<f64>,
     pub(crate) earliest_ms: Option<f64>,
-    pub(crate) lasts_ms: f64,
+    pub(crate) duration_ms: f64,
     pub(crate) kind: String,
     /// A description.
     pub(crate) what: String,
@@ -90,7 +90,7 @@ pub(crate) struct ScriptRow {
     pub(crate) wrong: Vec<String>,
     /// The kind and backend of each entry of `wrong`.
     pub(crate) mismatches: Vec<Mismatch>,
-    pub(crate) worlds: Vec<String>,
+    pub(crate) backends: Vec<String>,
     /// The run directories.
     pub(crate) runs: Vec<String>,
 }

@@ -12,7 +12,7 @@ pub(crate) struct CompareOutput {
     pub(crate) runs: u64,
     pub(crate) a: SideRow,
     pub(crate) b: SideRow,
-    pub(crate) figures: Vec<MetricRow>,
+    pub(crate) metrics: Vec<MetricRow>,
     /// The runs, unless they were simulated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) real_runs: Option<Vec<RealRunRow>>,
@@ -25,9 +25,9 @@ pub(crate) struct SideRow {
     /// A description.
     pub(crate) what: String,
     /// The guarantees.
-    pub(crate) promises: String,
+    pub(crate) guarantees: String,
     /// Runs that violated a guarantee.
-    pub(crate) broke: u64,
+    pub(crate) violations: u64,
 }
 
 /// The means of one metric.
@@ -52,8 +52,8 @@ pub(crate) struct ClassifyOutput {
     pub(crate) class: String,
     /// The number of runs of each kind.
     pub(crate) runs: u64,
-    pub(crate) cut: PartitionedRow,
-    pub(crate) whole: ConnectedRow,
+    pub(crate) partitioned: PartitionedRow,
+    pub(crate) connected: ConnectedRow,
 }
 
 /// Behaviour during a partition. Shares are those of the worst-served client host.

@@ -5,7 +5,7 @@ use duress_engine::Failure;
 use duress_engine::real::Batch;
 use duress_engine::replay::programs::{ProgramReplay, ProgramRepro};
 use duress_engine::simulation::simulator;
-use duress_hunt::{BranchPoint, Branches, Repro, branch, trace};
+use duress_hunt::{BranchPoint, Branches, MachineRepro, branch, trace};
 
 use crate::frontend::engine;
 use crate::{console, json};
@@ -18,7 +18,7 @@ const BAR_WIDTH: u32 = 20;
 /// The maximum length of a step's description in the plot, in characters.
 const MAX_LABEL: usize = 76;
 
-pub(super) fn of_machines(repro: &Repro, futures: Option<u32>) -> Result<Branches, Failure> {
+pub(super) fn of_machines(repro: &MachineRepro, futures: Option<u32>) -> Result<Branches, Failure> {
     let futures = futures.unwrap_or(MACHINE_FUTURES);
     branch(simulator(engine()).as_mut(), &repro.case, &repro.property, futures)
         .ok_or_else(|| no_violation(repro.property.name()))

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
-use duress_engine::hunt::{FixAnswer, FixCheck, FixReport, Goal};
+use duress_engine::hunt::{FixCheck, FixReport, Goal};
+use duress_engine::replay::FixAnswer;
 use duress_engine::replay::Provenance;
 use duress_engine::scenario::duration;
 use duress_engine::{Failure, program};
-use duress_hunt::{Anomaly, FindingRecord, HuntProgress};
+use duress_hunt::{Anomaly, Finding, HuntProgress};
 use duress_scenario::{Scenario, format_duration};
 
 use super::ReplayArgs;
@@ -23,7 +24,7 @@ const MAX_STEPS: usize = 12;
 #[derive(Clone, Copy)]
 pub(super) struct FollowUp {
     goal: Goal,
-    time: Duration,
+    pub(super) time: Duration,
 }
 
 impl FollowUp {
@@ -98,17 +99,11 @@ impl Conclusion {
 
     /// Prints the violations of the nearby runs, and the last line. `replayed` is the summary of the repro's own runs.
     pub(super) fn print(&self, replayed: &str) {
-        let label = match self.answer {
-            None => self.verdict.to_string().to_uppercase(),
-            Some(FixAnswer::Broken) => "STILL BROKEN".into(),
-            Some(FixAnswer::Fixed) => "FIXED".into(),
-            Some(FixAnswer::NotReached) => "NOT REACHED".into(),
-            Some(FixAnswer::Unmeasured) => "UNKNOWN".into(),
-        };
+        let label = self.answer.map_or_else(|| self.verdict.to_string().to_uppercase(), |answer| label(answer).into());
         let Some(report) = &self.report else { return println!("\n{label}: {replayed}") };
         for violation in &report.violations {
             println!("\n{}", violation.describe(report.runs, MAX_STEPS));
-            violation.local.path.iter().for_each(|file| console::print_path("  New repro", file));
+            violation.path.iter().for_each(|file| console::print_path("  New repro", file));
         }
         if !report.details.is_empty() {
             println!("\n{}", report.details.join("\n"));
@@ -126,22 +121,32 @@ impl Conclusion {
             details: self.report.as_ref().map(|report| report.details.clone()).unwrap_or_default(),
         });
         let Some(report) = &self.report else { return };
-        let path = |violation: &FindingRecord| Some(violation.local.path.as_ref()?.display().to_string());
+        let path = |violation: &Finding| Some(violation.path.as_ref()?.display().to_string());
         let found = report.violations.first().filter(|_| report.still_occurs);
         output.summary = format!("{}; {}", output.summary, report.summary);
         output.still_occurs = Some(report.still_occurs);
         if let Some(found) = found {
-            output.story = Some(found.counterexample.clone());
+            output.counterexample = Some(found.counterexample.clone());
         }
         output.search = Some(Some(json::SearchRow {
             runs: report.runs,
             other: report.other,
             unknown: report.unknown,
             elapsed_s: report.elapsed.as_secs_f64(),
-            seed: found.map(|violation| violation.repro_seed),
+            seed: found.map(|violation| violation.seed),
             repro: found.and_then(path),
             other_repros: report.violations.iter().skip(found.is_some().into()).filter_map(path).collect(),
         }));
+    }
+}
+
+/// The word with which the last line of a check begins.
+pub(super) fn label(answer: FixAnswer) -> &'static str {
+    match answer {
+        FixAnswer::Broken => "STILL BROKEN",
+        FixAnswer::Fixed => "FIXED",
+        FixAnswer::NotReached => "NOT REACHED",
+        FixAnswer::Unmeasured => "UNKNOWN",
     }
 }
 

@@ -208,17 +208,17 @@ fn output(
         record.cores.iter().map(|core| json::CoreRow { file: path(&core.file), executable: path(&core.executable) });
     let runs = replay.runs.iter().map(|(run, summary)| json::ReplayRow {
         run: run.path().display().to_string(),
-        said: if record.stopped { "stopped".into() } else { summary.clone() },
+        result: if record.stopped { "stopped".into() } else { summary.clone() },
     });
     let is_whole = !record.stopped;
     json::ReplayOutput {
         checkout: repro.provenance.checkout.as_ref().map(|checkout| checkout.root.display().to_string()),
         property: repro.checker.clone().unwrap_or_default(),
         summary: if is_whole { replay.summary(repro) } else { "stopped by --until".into() },
-        story: Some(counterexample::steps(&replay.checked)),
+        counterexample: Some(counterexample::steps(&replay.checked)),
         times: Some(args.times),
         same_run: is_whole.then(|| replay.is_exact()),
-        why_another: is_whole.then(|| replay.cause(&repro.recorded)),
+        difference: is_whole.then(|| replay.cause(&repro.recorded)),
         trace_hash: Some(record.trace_hash.clone()),
         written_by: Some(repro.recorded.version.clone()),
         still_occurs: is_whole.then_some(replay.tally.reproduced > 0),

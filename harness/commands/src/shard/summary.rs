@@ -6,10 +6,12 @@ use std::process::ExitCode;
 
 use duress_artifacts::html;
 use duress_campaign::shards::{MatrixResult, Merged, Payload, SuiteEntry, file_stem};
+use duress_checker_api::Tally;
 use duress_checker_api::{Class, Verdict, text};
+use duress_engine::versioned::Versioned;
 use duress_engine::{Failure, RunDir, SIM, files, program};
 use duress_hunt::statistics::grouped;
-use duress_hunt::{FindingRecord, Totals};
+use duress_hunt::{Finding, Totals};
 use duress_report::ci::{CiCheck, CiRun};
 use duress_report::html::{self as page, HtmlReport, ListedRun};
 use duress_report::terminal;
@@ -25,16 +27,14 @@ use crate::{console, json, reports};
 pub(crate) struct Summary<'a> {
     merged: Merged,
     directory: &'a RunDir,
-    /// The findings of a hunt, or of all combinations of a matrix.
-    findings: Vec<StoredFinding>,
 }
 
-struct StoredFinding {
-    /// The position of the combination in a matrix.
-    cell: Option<usize>,
+/// A finding of a hunt, or of one combination of a matrix.
+struct Listed<'a> {
+    finding: &'a Finding,
     title: String,
-    remarks: Vec<String>,
-    row: json::MergedFindingRow,
+    /// The number of runs among which it was found.
+    runs: u64,
 }
 
 /// Writes the files that are embedded in result files. Their names are untrusted too.
@@ -61,29 +61,26 @@ impl Extractor<'_> {
         format!("{} replay {}{option}", program::name(), shell_path(path))
     }
 
-    fn finding(
-        &mut self,
-        name: &str,
-        finding: &FindingRecord,
-        backend: Option<&str>,
-    ) -> Result<json::MergedFindingRow, Failure> {
-        let repro = self.write(name, "repro.yaml", &finding.repro)?;
-        let history = finding.history.as_ref().map(|text| self.write(name, "history.jsonl", text)).transpose()?;
-        Ok(json::MergedFindingRow::new(finding, &repro, history.as_deref(), Extractor::replay(&repro, backend)))
+    /// Writes the files of a finding, and notes their paths and its command.
+    fn finding(&mut self, name: &str, finding: &mut Finding, backend: Option<&str>) -> Result<(), Failure> {
+        let repro = self.write(name, "repro.yaml", finding.repro.as_str())?;
+        finding.history_path =
+            finding.history_text.as_ref().map(|text| self.write(name, "history.jsonl", text)).transpose()?;
+        finding.replay = Extractor::replay(&repro, backend);
+        finding.path = Some(repro);
+        Ok(())
     }
 }
 
 impl<'a> Summary<'a> {
     /// Writes the repro files, `summary.json` and the HTML report into a new directory.
     pub(crate) fn store(mut merged: Merged, directory: &'a RunDir, args: &ReportArgs) -> Result<Summary<'a>, Failure> {
-        let (mut extractor, mut findings) = (Extractor { directory, used: BTreeSet::new() }, Vec::new());
+        let mut extractor = Extractor { directory, used: BTreeSet::new() };
         match &mut merged.result {
             Payload::Hunt(hunt) => {
                 let backend = hunt.processes.as_ref().map(|counts| counts.backend.as_str());
-                for finding in &hunt.findings {
-                    let row = extractor.finding(&finding.property, finding, backend)?;
-                    let (title, remarks) = (finding.anomaly().to_string(), finding.all_remarks(hunt.runs));
-                    findings.push(StoredFinding { cell: None, title, remarks, row });
+                for finding in &mut hunt.findings {
+                    extractor.finding(&finding.property.to_string(), finding, backend)?;
                 }
             }
             Payload::Suite(suite) => {
@@ -95,13 +92,10 @@ impl<'a> Summary<'a> {
             }
             Payload::Matrix(matrix) => {
                 let axes = matrix.axes();
-                for (position, cell) in &matrix.cells {
-                    for finding in &cell.findings {
+                for (position, cell) in &mut matrix.cells {
+                    for finding in &mut cell.findings {
                         let name = format!("{}-{}", settings_at(&axes, *position).join("-"), finding.property);
-                        let title = format!("{} with {}", finding.anomaly(), name_at(&axes, *position));
-                        let row = extractor.finding(&name, finding, None)?;
-                        let remarks = finding.all_remarks(cell.runs);
-                        findings.push(StoredFinding { cell: Some(*position), title, remarks, row });
+                        extractor.finding(&name, finding, None)?;
                     }
                 }
                 let label = |position| matrix.cells.get(&position).map_or("", |cell| cell.label.as_str());
@@ -109,19 +103,17 @@ impl<'a> Summary<'a> {
                 extractor.write("matrix", "svg", &svg(&axes, &labels))?;
             }
         }
-        let summary = Summary { merged, directory, findings };
+        let summary = Summary { merged, directory };
         if !args.no_report {
             html::store(engine(), &summary.page(), directory);
         }
-        extractor.write("summary", "json", &format!("{:#}\n", json::to_value(&summary.json())))?;
+        extractor.write("summary", "json", &format!("{:#}\n", json::to_value(&Versioned::new(summary.json()))))?;
         Ok(summary)
     }
 
     pub(crate) fn json(&self) -> json::MergeOutput {
         let Summary { merged, directory, .. } = self;
         let (verdict, class) = merged.verdict();
-        let findings =
-            |cell| self.findings.iter().filter(|one| one.cell == cell).map(|one| one.row.clone()).collect::<Vec<_>>();
         let mut output = json::MergeOutput {
             verdict,
             class,
@@ -137,15 +129,42 @@ impl<'a> Summary<'a> {
             ..json::MergeOutput::unknown()
         };
         match &merged.result {
-            Payload::Hunt(hunt) => output.hunt = Some(json::MergedHuntRow::new(hunt, findings(None))),
+            Payload::Hunt(hunt) => {
+                let conclusion = Tally::of(verdict, class).conclusion();
+                let mut report = json::HuntReport::new(hunt, conclusion, merged.headline());
+                report.directory = Some(directory.path().to_owned());
+                output.hunt = Some(report);
+            }
             Payload::Suite(suite) => output.entries = Some(suite.results()),
             Payload::Matrix(matrix) => {
                 let axes = matrix.axes();
-                let row = |(at, cell): (&usize, _)| json::MergedCellRow::new(&axes, *at, cell, findings(Some(*at)));
+                let row = |(at, cell): (&usize, _)| json::MergedCellRow::new(&axes, *at, cell);
                 output.cells = Some(matrix.cells.iter().map(row).collect());
             }
         }
         output
+    }
+
+    fn findings(&self) -> Vec<Listed<'_>> {
+        let mut listed = Vec::new();
+        match &self.merged.result {
+            Payload::Hunt(hunt) => {
+                for finding in &hunt.findings {
+                    listed.push(Listed { finding, title: finding.anomaly().to_string(), runs: hunt.runs });
+                }
+            }
+            Payload::Suite(_) => {}
+            Payload::Matrix(matrix) => {
+                let axes = matrix.axes();
+                for (position, cell) in &matrix.cells {
+                    for finding in &cell.findings {
+                        let title = format!("{} with {}", finding.anomaly(), name_at(&axes, *position));
+                        listed.push(Listed { finding, title, runs: cell.runs });
+                    }
+                }
+            }
+        }
+        listed
     }
 
     /// The entries of a suite, or the combinations of a matrix.
@@ -174,21 +193,16 @@ impl<'a> Summary<'a> {
     }
 
     fn page(&self) -> HtmlReport<'_> {
-        let finding = |StoredFinding { title, remarks, row, .. }: &StoredFinding| page::Finding {
-            property: title.clone(),
-            summary: row.summary.clone(),
-            remarks: remarks.clone(),
-            excerpt: row.excerpt.clone(),
-            counterexample: row.counterexample.clone(),
-            replay: row.replay.clone(),
-            ..page::Finding::default()
+        let finding = |Listed { finding, title, runs }| page::FindingSection {
+            property: title,
+            ..html::html_finding(engine(), finding, runs)
         };
         HtmlReport {
             name: &self.merged.name,
             verdict: self.merged.headline(),
             outcome: Some(self.merged.verdict().0),
             subject: self.merged.summary(),
-            findings: self.findings.iter().map(finding).collect(),
+            findings: self.findings().into_iter().map(finding).collect(),
             listed: self.listed(),
             facts: if let Payload::Hunt(hunt) = &self.merged.result { facts(hunt) } else { Vec::new() },
             ..HtmlReport::default()
@@ -201,13 +215,16 @@ impl<'a> Summary<'a> {
             let finished = merged.count as usize - merged.missing.len() - merged.unfinished.len();
             println!("{}: {finished} of {} finished\n", merged.name, text::count(merged.count as usize, "shard"));
         }
-        for StoredFinding { cell, title, remarks, row } in &self.findings {
-            let mut lines = vec![format!("FOUND {title}: {}", row.summary)];
-            if cell.is_none() || console::options().verbose {
-                lines.extend(row.excerpt.iter().chain(remarks).chain(&row.counterexample).cloned());
+        let is_matrix = matches!(merged.result, Payload::Matrix(_));
+        for Listed { finding, title, runs } in self.findings() {
+            let mut lines = vec![format!("FOUND {title}: {}", finding.summary)];
+            if !is_matrix || console::options().verbose {
+                lines.extend(
+                    [finding.excerpt.clone(), finding.all_remarks(runs), finding.counterexample.clone()].concat(),
+                );
             }
-            lines.extend(row.history.iter().map(|file| format!("History: {file}")));
-            println!("{}\n  Replay: {}\n", lines.join("\n  "), row.replay);
+            lines.extend(finding.history_path.iter().map(|file| format!("History: {}", file.display())));
+            println!("{}\n  Replay: {}\n", lines.join("\n  "), finding.replay);
         }
         match &merged.result {
             Payload::Hunt(hunt) => facts(hunt).iter().for_each(|(label, value)| println!("{label}: {value}")),
@@ -233,20 +250,20 @@ impl<'a> Summary<'a> {
             checks: vec![check],
             ..CiRun::default()
         };
-        let finding = |StoredFinding { row, .. }: &StoredFinding| CiRun {
-            name: format!("{} {}", merged.name, row.signature).trim_end().into(),
-            counterexample: row.counterexample.clone(),
-            replay: row.replay.clone(),
-            attachments: vec![row.repro.clone()],
+        let finding = |Listed { finding, .. }| CiRun {
+            name: format!("{} {}", merged.name, finding.signature).trim_end().into(),
+            counterexample: finding.counterexample.clone(),
+            replay: finding.replay.clone(),
+            attachments: finding.path.iter().map(|path| path.display().to_string()).collect(),
             ..run(CiCheck {
-                explanation: row.explanation.clone(),
-                opening: row.excerpt.clone(),
-                ..CiCheck::new(&row.property, Verdict::Invalid, Some(row.class), &row.summary)
+                explanation: finding.explanation.clone(),
+                opening: finding.excerpt.clone(),
+                ..CiCheck::new(finding.property.name(), Verdict::Invalid, Some(finding.class), &finding.summary)
             })
         };
         let mut runs: Vec<CiRun> = match &merged.result {
             Payload::Suite(suite) => suite.entries.values().map(SuiteEntry::ci_report).collect(),
-            Payload::Hunt(hunt) if !hunt.findings.is_empty() => self.findings.iter().map(finding).collect(),
+            Payload::Hunt(hunt) if !hunt.findings.is_empty() => self.findings().into_iter().map(finding).collect(),
             Payload::Hunt(_) => vec![run(CiCheck::new("hunt", verdict, class, &merged.summary()))],
             Payload::Matrix(_) => vec![run(CiCheck::new("safe", verdict, class, &merged.summary()))],
         };

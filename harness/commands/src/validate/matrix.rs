@@ -15,7 +15,6 @@ use super::ValidateArgs;
 use super::output::{caveats_text, finish};
 use super::real::{counterexample_text, rerun_command};
 use crate::console;
-use crate::frontend::engine;
 
 pub(super) fn matrix(
     args: &ValidateArgs,
@@ -72,11 +71,11 @@ fn findings_text(trial: &Trial) -> String {
         text += &caveats_text(trial);
     }
     for one in &trial.findings {
-        let _ = writeln!(text, "  {}: {}", one.property, one.summary());
+        let _ = writeln!(text, "  {}: {}", one.property, one.summary);
         if console::options().verbose {
-            one.counterexample().iter().for_each(|line| text.push_str(&format!("    {line}\n")));
+            one.counterexample.iter().for_each(|line| text.push_str(&format!("    {line}\n")));
         }
-        let _ = writeln!(text, "    Replay: {}", one.replay(engine()));
+        let _ = writeln!(text, "    Replay: {}", one.replay);
     }
     text
 }

@@ -73,8 +73,8 @@ pub(super) fn trial_text(trial: &Trial) -> String {
             text += &counterexample_text(report, run);
         }
         for violation in trial.findings.iter().filter(|violation| violation.property.name() == name) {
-            text += &steps_text(&violation.counterexample(), console::options().verbose);
-            text.push_str(&format!("    Replay: {}\n", violation.replay(engine())));
+            text += &steps_text(&violation.counterexample, console::options().verbose);
+            text.push_str(&format!("    Replay: {}\n", violation.replay));
         }
     }
     text += &unknown_runs_text(&trial.real_runs);

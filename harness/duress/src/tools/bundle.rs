@@ -47,8 +47,9 @@ pub fn bundle(
 pub fn read_bundle(plugins: impl Into<Engine>, path: impl AsRef<Path>) -> Result<Repro, ToolError> {
     let path = path.as_ref();
     match duress_bundle::open(path)?.0 {
-        BundleContent::Finding(bytes, name) if replay::ReproHeader::parse(&bytes).is_none() => {
-            Ok(replay::parse(&plugins.into(), &bytes, &name, path)?.0)
+        BundleContent::Finding(bytes, name) if replay::ReproHeader::parse(&bytes, &name)?.is_none() => {
+            replay::parse(&plugins.into(), &bytes, &name, path)?;
+            Ok(Repro::from_text(String::from_utf8_lossy(&bytes).into_owned()))
         }
         _ => Err(Failure::Usage(format!("{} has no repro of state machines: call `replay_processes`", path.display()))
             .into()),

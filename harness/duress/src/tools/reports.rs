@@ -68,7 +68,7 @@ pub fn hunt_with_reports(
     hunt::store_pages(&scenario.engine, &finished);
     let directory = finished.directory.as_ref().expect("a hunt with `out` has a directory");
     let reports = Reports::stored(directory, vec![hunt::ci_report(&finished)])?;
-    Ok((finished.into(), reports))
+    Ok((finished.report(), reports))
 }
 
 /// Renders the stored results of a run, such as one from [`run`](crate::run). Nothing is checked again or written.

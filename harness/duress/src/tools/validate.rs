@@ -8,7 +8,7 @@ use duress_artifacts::html;
 use duress_checker_api::Verdict;
 use duress_core::plugin::Rule;
 use duress_engine::assemble;
-use duress_engine::hunt::Finding;
+use duress_hunt::Finding;
 use duress_validate::TrialRunner;
 use duress_validate::assessment::{Assessment, assess};
 use duress_validate::output::ValidateOutput;
@@ -73,7 +73,7 @@ pub struct ValidateReport {
 impl fmt::Display for ValidateReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.rules.iter().try_for_each(|rule| writeln!(f, "{}: {}", rule_label(rule), rule.what))?;
-        self.findings.iter().flat_map(Finding::counterexample).try_for_each(|line| writeln!(f, "{line}"))?;
+        self.findings.iter().flat_map(|finding| &finding.counterexample).try_for_each(|line| writeln!(f, "{line}"))?;
         self.objectives.iter().try_for_each(|objective| writeln!(f, "{}: {}", objective.level, objective.summary))?;
         f.write_str(&self.summary)
     }

@@ -30,7 +30,7 @@ fn a_stored_run_is_checked_by_its_scenario() {
     let mut history = Vec::new();
     finding.history().iter().for_each(|event| jsonl::write(event, &mut history).unwrap());
     std::fs::write(run.path().join("history.jsonl"), history).unwrap();
-    std::fs::write(run.path().join("scenario.yaml"), finding.shrunk.case.scenario.to_yaml()).unwrap();
+    std::fs::write(run.path().join("scenario.yaml"), finding.shrunk().unwrap().case.scenario.to_yaml()).unwrap();
 
     let report = duress::check_run(TARGETS, run.path(), &CheckOptions::default()).unwrap();
     let linearizable = report.results.reports.iter().find(|report| report.checker == "linearizable").unwrap();

@@ -11,7 +11,7 @@ use crate::register::{OPAQUE_TARGETS, TARGETS, scenario, short_hunt};
 fn a_correct_target_is_valid() {
     let hunt = duress::hunt(&scenario("none"), &short_hunt()).unwrap();
     assert_eq!(hunt.verdict, Verdict::Valid, "{hunt}");
-    assert_eq!((hunt.stats.clean(), hunt.stats.nondeterminism, hunt.directory), (5, None, None));
+    assert_eq!((hunt.stats.clean, hunt.stats.nondeterminism, hunt.directory), (5, None, None));
 }
 
 #[test]
@@ -20,8 +20,8 @@ fn a_violation_is_shrunk_and_replayed_without_files() {
     let [finding] = &hunt.findings[..] else { panic!("{hunt}") };
     assert_eq!((hunt.verdict, finding.property.name()), (Verdict::Invalid, "linearizable"));
     assert!(finding.repeatable && finding.path.is_none());
-    assert!(finding.shrunk.after.operations < finding.shrunk.before.operations, "{hunt}");
-    assert!(hunt.to_string().contains(&finding.counterexample()[0]), "{hunt}");
+    assert!(finding.after.operations < finding.before.operations, "{hunt}");
+    assert!(hunt.to_string().contains(&finding.counterexample[0]), "{hunt}");
 
     let options = ReplayOptions { times: 2, trace: true, ..ReplayOptions::default() };
     let replay = duress::replay(TARGETS, &finding.repro(), &options).unwrap();

@@ -24,11 +24,11 @@ fn a_violation_that_does_not_repeat_is_kept() {
     let [finding] = &hunt.findings[..] else { panic!("{hunt}") };
     assert_eq!((hunt.verdict, finding.property.name(), finding.repeatable), (Verdict::Invalid, "linearizable", false));
     assert!(hunt.to_string().ends_with("\nINVALID, not repeatable"), "{hunt}");
-    assert!(finding.counterexample().concat().contains("-12345"), "{hunt}");
+    assert!(finding.counterexample.concat().contains("-12345"), "{hunt}");
     assert!(hunt.stats.nondeterminism.as_ref().unwrap().to_string().contains("-12345"), "{hunt}");
 
     let stored = std::fs::read_to_string(finding.history_path.as_ref().unwrap()).unwrap();
     assert!(stored.contains("-12345"));
     assert_eq!(jsonl::read(stored.as_bytes()).unwrap().events.len(), finding.history().len());
-    assert_eq!(duress::read_repro(TARGETS, finding.path.as_ref().unwrap()).unwrap().property, finding.property);
+    assert_eq!(duress::read_repro(TARGETS, finding.path.as_ref().unwrap()).unwrap().as_str(), finding.repro().as_str());
 }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use duress_core::plugin::TargetFacts;
+use duress_fault::Coverage;
 use duress_fault::Kind;
-use duress_machine_sim::{Coverage, Situation};
+use duress_fault::Situation;
 use duress_scenario::Scenario;
 
 /// The count of each situation, including possible situations that never occurred.

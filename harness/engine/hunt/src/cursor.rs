@@ -6,9 +6,10 @@ use std::time::Duration;
 use duress_core::seed::Seed;
 use serde::{Deserialize, Serialize};
 
-use crate::FindingRecord;
-use crate::executor::{Example, KeptRun, Origin};
+use crate::Finding;
+use crate::executor::{Example, Origin};
 use crate::guided::{CaseFormat, Corpus, Feature, Moment, Recipe};
+use crate::kept::KeptRun;
 use crate::recipe::random::Random;
 
 /// The position of a search, the cases of its findings and the best part of its corpus.
@@ -82,11 +83,11 @@ impl Cursor {
         }
     }
 
-    pub(crate) fn examples(&self, findings: &[FindingRecord], format: &CaseFormat<'_>) -> Result<Vec<Example>, String> {
+    pub(crate) fn examples(&self, findings: &[Finding], format: &CaseFormat<'_>) -> Result<Vec<Example>, String> {
         if findings.len() != self.examples.len() {
             return Err("cursor.examples: expected one for each finding".into());
         }
-        let example = |(finding, stored): (&FindingRecord, &StoredOrigin)| {
+        let example = |(finding, stored): (&Finding, &StoredOrigin)| {
             let origin = match stored {
                 StoredOrigin::Seed(seed) => Origin::Seed(*seed),
                 StoredOrigin::Written(seed) => Origin::Written(*seed),

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use duress_machine_sim::SimRun;
+use serde::{Deserialize, Serialize};
 
 use crate::{Case, CaseRunner, TraceEvent, TraceStep, counterexample, trace};
 
@@ -10,7 +11,8 @@ use crate::{Case, CaseRunner, TraceEvent, TraceStep, counterexample, trace};
 const MAX_TRACED_RUNS: usize = 4;
 
 /// The first difference between two simulations of the same seed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct Divergence {
     pub seed: u64,
     /// The position of the first differing event, starting at 1. `None` if only the trace hashes differ.

@@ -10,14 +10,15 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::{Class, Verdict};
 use duress_core::seed::Seed;
-use duress_machine_sim::{Coverage, SimRun};
+use duress_fault::Coverage;
 use duress_scenario::KnownFinding;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::checklist::{ChecklistRun, Experiment};
 use crate::guided::{Checkpoint, Feature, Moment, Recipe, Root};
-use crate::{Anomaly, Case, FailedCheck, FindingRecord, Undecided, Violation, remove_known};
+use crate::kept::KeptRun;
+use crate::{Anomaly, FailedCheck, Finding, Undecided, remove_known};
 
 /// The time for which a simulated run may continue after the time limit, before it is abandoned.
 pub const GRACE: Duration = Duration::from_secs(15);
@@ -36,7 +37,7 @@ pub trait Executor: Sync {
     fn worker(&self) -> Box<dyn Worker + '_>;
 
     /// Describes a failing run as it is, with the text of a repro. This must be quick, because the search waits.
-    fn describe(&self, example: &Example) -> FindingRecord;
+    fn describe(&self, example: &Example) -> Finding;
 }
 
 /// Runs tasks on one thread.
@@ -302,22 +303,6 @@ pub struct Measurements {
     pub coverage: Coverage,
     /// The invariants that had no input. The run counts as valid, but another run must give them some.
     pub unchecked_invariants: Vec<SmolStr>,
-}
-
-/// The data that is kept of a run that is not valid.
-#[derive(Clone, Debug, Default)]
-pub enum KeptRun {
-    /// Only its case.
-    #[default]
-    Nothing,
-    /// A run of state machines with its violations. A nondeterministic target may never produce it again.
-    InMemory(Arc<(Case, SimRun, Vec<Violation>)>),
-    /// A run directory within the hunt's.
-    Directory {
-        name: String,
-        /// Whether it still has the nodes' data.
-        has_data: bool,
-    },
 }
 
 /// The run that stands for all runs with one anomaly.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use duress_scenario::KnownFinding;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::is_instance;
+use crate::anomaly::is_instance;
 use crate::statistics::count_runs;
 use crate::{Anomaly, FailedCheck};
 

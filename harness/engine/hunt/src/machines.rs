@@ -9,8 +9,10 @@ use duress_core::seed::Seed;
 use duress_machine_sim::SimRun;
 use duress_scenario::{Faults, Scenario};
 
-use crate::executor::{Capabilities, Control, KeptRun, Measurements, Origin, RunResult, Task, Variation, Worker};
+use crate::Violation;
+use crate::executor::{Capabilities, Control, Measurements, Origin, RunResult, Task, Variation, Worker};
 use crate::guided::{Explored, Repertoire, Root, SearchSpace};
+use crate::kept::KeptRun;
 use crate::recipe::random::Random;
 use crate::{
     Case, CaseRunner, Divergence, ExtraFaults, RunCheck, Tuning, Undecided, budget_of, check_run, determinism, swarm,
@@ -27,6 +29,13 @@ const HEAD_START: f64 = 400.0;
 const VARIED_PARTS: f64 = 24.0;
 /// A run as written looks at the clock after this many events.
 const CLOCK_STRIDE: u64 = 1 << 12;
+
+/// A run of state machines with its violations, as a [`KeptRun`] holds it.
+pub struct FailingRun {
+    pub case: Case,
+    pub run: SimRun,
+    pub violations: Vec<Violation>,
+}
 
 /// The cases of a hunt of state machines.
 pub struct Machines {
@@ -131,7 +140,11 @@ impl Machines {
         }
         let kept = match checked.failed.is_empty() {
             true => KeptRun::Nothing,
-            false => KeptRun::InMemory(Arc::new((self.case(&origin), run.clone(), checked.violations))),
+            false => KeptRun::InMemory(Arc::new(FailingRun {
+                case: self.case(&origin),
+                run: run.clone(),
+                violations: checked.violations,
+            })),
         };
         let undecided =
             checked.unknown.map(|Undecided(_, reason, unmet)| Undecided(Class::Inconclusive, reason, unmet));

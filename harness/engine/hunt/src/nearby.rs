@@ -4,18 +4,25 @@
 //! Nearby runs tell the two cases apart. They have the same faults in the same order, and differ in the seed, the times and
 //! the load that shrinking took away.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use duress_core::history::{Event, EventKind};
 use duress_core::seed::Seed;
 use duress_fault::TimedFault;
 use duress_machine_sim::{Numbering, RandomizedMessages, SimRun};
 
-use crate::{Case, CaseRunner, Property, Selection, Violation, budget_of, check_run};
+use crate::{Case, CaseRunner, Property, Rate, Selection, Violation, budget_of, check_run};
 
 /// The range of the largest change to a fault's time, in milliseconds.
 const JITTER: (f64, f64) = (1.0, 300.0);
 /// The range of the delay of all faults, in milliseconds.
 const DELAY: (f64, f64) = (10.0, 1_500.0);
+/// The measurement of a rate ends with this many violations, or at a limit. The limits are counts and not times, so that a
+/// repro does not depend on the machine. They take about a tenth of a second.
+const MEASURED_VIOLATIONS: u32 = 8;
+const MAX_MEASURED_EVENTS: u64 = 500_000;
+const MAX_MEASURED_RUNS: u32 = 1_000;
 
 /// The difference between a repro and one of the runs near it.
 #[derive(Clone, Copy, Debug)]
@@ -74,6 +81,8 @@ pub struct NearbySearch {
     pub other: u64,
     /// The number of runs without a verdict.
     pub unknown: u64,
+    /// The number of valid runs that injected all of the repro's faults.
+    pub passed: u64,
     /// The first run that violated the property.
     pub found: Option<Recurrence>,
 }
@@ -88,16 +97,16 @@ pub struct Recurrence {
 }
 
 /// Simulates variants of `case` until one violates `property`, or `keep_going` returns false. `keep_going` is called
-/// before each run, with the number of runs so far. The order of the variants is deterministic.
+/// before each run, with the counts so far. The order of the variants is deterministic.
 pub fn search_nearby(
     case: &Case,
     property: &Property,
     simulator: &mut dyn CaseRunner,
-    mut keep_going: impl FnMut(u64) -> bool,
+    mut keep_going: impl FnMut(&NearbySearch) -> bool,
 ) -> NearbySearch {
     let checkers = simulator.checkers_for(&case.scenario, property);
     let mut nearby = NearbySearch::default();
-    while keep_going(nearby.runs) {
+    while keep_going(&nearby) {
         let case = variant(case, nearby.runs);
         let run = simulator.simulate(&case);
         let checked = check_run(&run, &checkers, &budget_of(&case.scenario));
@@ -110,10 +119,41 @@ pub fn search_nearby(
             nearby.other += 1;
         } else if checked.unknown.is_some() || checked.harness_failure.is_some() {
             nearby.unknown += 1;
+        } else if has_all_faults(&case, &run) {
+            nearby.passed += 1;
         }
         simulator.recycle(run);
     }
     nearby
+}
+
+/// Counts the variants of `case` that violate `property`, in the order in which [`search_nearby`] tries them.
+pub fn measure_nearby(case: &Case, property: &Property, simulator: &mut dyn CaseRunner) -> Rate {
+    let checkers = simulator.checkers_for(&case.scenario, property);
+    let mut rate = Rate::default();
+    let mut events = 0;
+    while rate.shown < MEASURED_VIOLATIONS && events < MAX_MEASURED_EVENTS && rate.runs < MAX_MEASURED_RUNS {
+        let case = variant(case, rate.runs.into());
+        let run = simulator.simulate(&case);
+        let checked = check_run(&run, &checkers, &budget_of(&case.scenario));
+        let is_shown = checked.violation_of(property).is_some();
+        rate.runs += 1;
+        rate.shown += u32::from(is_shown);
+        rate.reached += u32::from(is_shown || (checked.unknown.is_none() && has_all_faults(&case, &run)));
+        events += run.stats.events;
+        simulator.recycle(run);
+    }
+    rate
+}
+
+/// Whether a run has injected every fault of its case. An abandoned fault has no hosts.
+fn has_all_faults(case: &Case, run: &SimRun) -> bool {
+    let injected = |event: &Event| match &event.kind {
+        EventKind::Fault(fault) if !fault.hosts.is_empty() => Some(fault.fault),
+        _ => None,
+    };
+    let injected: BTreeSet<u64> = run.events.iter().filter_map(injected).collect();
+    case.schedule.iter().all(|timed| injected.contains(&timed.number))
 }
 
 /// The case of a [`Neighbour`]. Its workload may end after a number of operations, so in place of a delay it gets back the

@@ -24,10 +24,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
 
 use duress_core::ddmin;
+use duress_core::history::Event;
 use duress_core::history::{EventKind, Phase};
 use duress_machine_sim::{Network, Numbered, RandomizedMessages, SimRun, TimedFault};
 use duress_scenario::Scenario;
 
+use crate::Finding;
 use crate::reduce::{Input, Reducer};
 use crate::{Anomaly, Case, CaseSize, RunnerFactory, Violation};
 use workers::WorkerPool;
@@ -51,6 +53,18 @@ pub struct Shrunk {
     pub complete: bool,
     /// The wall-clock time spent.
     pub elapsed: Duration,
+}
+
+impl Finding {
+    /// The case and the run of the repro, if this process has simulated it with state machines.
+    pub fn shrunk(&self) -> Option<&Shrunk> {
+        self.kept.get()
+    }
+
+    /// The history of that run. Empty for processes, whose history is a file.
+    pub fn history(&self) -> &[Event] {
+        self.shrunk().map_or(&[], |shrunk| &shrunk.run.events)
+    }
 }
 
 impl CaseSize {

@@ -1,7 +1,7 @@
 //! The results of a hunt on any executor: its counts, its findings and its verdict.
 //!
-//! The same value is a hunt's checkpoint, a shard's result file and the sum of several shards. Its fields are those of
-//! shard format 1, and later ones have defaults. Adding totals is commutative and associative.
+//! The same value is a hunt's checkpoint, a shard's result file and the sum of several shards.
+//! Adding totals is commutative and associative.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,10 +12,11 @@ use smol_str::SmolStr;
 
 use crate::aiming::EventCoverage;
 use crate::checklist::ChecklistProgress;
-use crate::executor::{KeptRun, Measurements, RunResult};
+use crate::executor::{Measurements, RunResult};
 use crate::finding::MAX_SEEDS;
+use crate::kept::KeptRun;
 use crate::statistics::{self, count_runs};
-use crate::{Cursor, Divergence, FindingRecord, KnownTotals};
+use crate::{Cursor, Divergence, Finding, KnownTotals};
 
 /// The maximum number of runs in one file. The sum over all shards fits in 64 bits.
 const MAX_RUNS: u64 = 1 << 48;
@@ -73,7 +74,8 @@ pub struct Totals {
     /// Present for a hunt on real processes or simulated programs.
     pub processes: Option<ProcessCounts>,
     /// The findings, in the order of their discovery. Those of several shards are in the order of their seeds.
-    pub findings: Vec<FindingRecord>,
+    #[serde(with = "crate::finding::stored")]
+    pub findings: Vec<Finding>,
     /// The runs of seeds, which bound the failure rate. Absent in files from before guided searches counted them.
     #[serde(default)]
     pub independent: Option<Tally>,
@@ -420,7 +422,7 @@ impl Totals {
                 None => self.findings.push(finding),
             }
         }
-        self.findings.sort_by_key(|finding| (finding.seed, finding.anomaly()));
+        self.findings.sort_by_key(|finding| (finding.first_seed, finding.anomaly()));
         if self.findings.len() > MAX_FINDINGS {
             return Err(format!("findings: the shards have more than {MAX_FINDINGS} distinct findings"));
         }

@@ -5,12 +5,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use duress_checker_api::{Class, Verdict};
-use duress_machine_sim::Coverage;
+use duress_fault::Coverage;
 
 use crate::coverage::key;
-use crate::executor::{Example, Executor, KeptRun, Origin, Purpose, RunResult, Task};
+use crate::executor::{Example, Executor, Origin, Purpose, RunResult, Task};
 use crate::finding::MAX_SEEDS;
 use crate::guided::{CaseFormat, Corpus, Recipe};
+use crate::kept::KeptRun;
 use crate::planner::{Job, Planner};
 use crate::totals::{MAX_FINDINGS, WrittenRuns, add_counts};
 use crate::{Cursor, FailedCheck, HuntProgress, Property, SearchOptions, Totals, remove_known};
@@ -30,8 +31,6 @@ pub struct Searched {
     pub examples: Vec<Example>,
     /// The most promising cases of a guided search.
     pub corpus: Vec<Arc<Recipe>>,
-    /// The situations that the runs of this attempt covered.
-    pub coverage: Coverage,
     /// The progress of this attempt over time.
     pub samples: Vec<ProgressSample>,
     /// The number of reached basic blocks at each sample. Empty if the hunt has covered no native program.
@@ -263,7 +262,7 @@ impl<'a> Tracker<'a> {
         if rank(&example) > rank(&self.examples[at]) {
             finding.replace_repro(self.executor.describe(&example));
             if !matches!(self.examples[at].origin, Origin::Written(_)) {
-                finding.seed = example.origin.seed();
+                finding.first_seed = example.origin.seed();
             }
             self.examples[at] = example;
         }
@@ -300,7 +299,7 @@ impl<'a> Tracker<'a> {
     pub(crate) fn finish(mut self, corpus: &Corpus) -> Searched {
         self.sample(corpus.features(), true);
         let (totals, corpus) = self.snapshot(corpus);
-        let Tracker { examples, coverage, samples, block_samples, first_unknown, failure, .. } = self;
-        Searched { totals, examples, corpus, coverage, samples, block_samples, first_unknown, failure }
+        let Tracker { examples, samples, block_samples, first_unknown, failure, .. } = self;
+        Searched { totals, examples, corpus, samples, block_samples, first_unknown, failure }
     }
 }

@@ -1,15 +1,13 @@
 //! Checks a simulated run for safety and liveness violations.
 
-use std::fmt;
 use std::time::Duration;
 
 use duress_checker_api::evidence::Evidence;
 use duress_checker_api::{AnomalyKind, Budget, Class, Decision, Examiner, Report, Run, Span, decide, recovery, text};
-use duress_core::migration;
 use duress_machine_sim::{SimOutcome, SimRun};
 use duress_scenario::Scenario;
-use smol_str::SmolStr;
 
+use crate::Property;
 use crate::{Anomaly, FailedCheck, Undecided};
 
 /// The budget for checking a candidate of the shrinker, which usually takes milliseconds. Skipping a slower candidate
@@ -19,65 +17,6 @@ pub const BUDGET: Budget = Budget { time: Duration::from_secs(5), memory_bytes: 
 /// The time and memory that a scenario allows for checking.
 pub fn budget_of(scenario: &Scenario) -> Budget {
     Budget { time: scenario.limits.check_time, memory_bytes: (scenario.limits.check_memory_mb as usize) << 20 }
-}
-
-/// A property that a run can violate. Findings are grouped by property.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Property {
-    /// A checker's verdict was invalid.
-    Checker(SmolStr),
-    /// The cluster never served, or a node did not serve within the recovery limit after healing.
-    Unavailable,
-    /// All nodes served after healing, but their logs did not converge within the limit.
-    Convergence,
-    /// A node's code panicked.
-    Panic,
-}
-
-impl Property {
-    /// Its short name: the checker's, `unavailable`, `convergence` or `panic`.
-    pub fn name(&self) -> &str {
-        match self {
-            Property::Checker(name) => name,
-            Property::Unavailable => "unavailable",
-            Property::Convergence => "convergence",
-            Property::Panic => "panic",
-        }
-    }
-
-    /// Whether the property is one of safety or of availability.
-    pub fn class(&self) -> Class {
-        if *self == Property::Unavailable || self.is_limit() { Class::Unavailable } else { Class::Bug }
-    }
-
-    /// Whether the property is a limit of the scenario, which says nothing about a run with other faults or load.
-    pub fn is_limit(&self) -> bool {
-        self.name() == "service-level"
-    }
-
-    /// The property with this name. Any other name is a checker's.
-    pub fn from_name(name: &str) -> Property {
-        match name {
-            "unavailable" => Property::Unavailable,
-            "convergence" => Property::Convergence,
-            "panic" => Property::Panic,
-            checker => Property::Checker(checker.into()),
-        }
-    }
-
-    /// Like [`from_name`](Property::from_name), for a name that any version may have stored with `scenario`.
-    pub fn stored(name: &str, scenario: &Scenario) -> Property {
-        match scenario.checkers {
-            Some(_) => Property::from_name(name),
-            None => Property::from_name(migration::names::default_checker(name, scenario.workload.kind())),
-        }
-    }
-}
-
-impl fmt::Display for Property {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
 }
 
 /// One violation in a run.

@@ -14,6 +14,7 @@ use super::executor::HuntExecutor;
 use super::machines::MachineExecutor;
 use super::seeds::{self, SeedStore};
 use super::{FinishedHunt, HuntEvent, HuntOptions, HuntRequest, Notify, Overtime, Resume, Search, search_seed, store};
+use crate::versioned::Versioned;
 use crate::{Engine, Failure, Interrupt, Interruption, RunDir, files, scenario};
 
 /// A validated hunt that is ready to run.
@@ -218,24 +219,17 @@ impl<'a> Hunt<'a> {
 
         let starts_from_nothing =
             executor.capabilities().has_snapshots && options.corpus.is_none() && matches!(request.resume, Resume::No);
-        let mut simulated = Vec::new();
         for (at, example) in searched.examples.iter().enumerate() {
-            let Some((mut record, finding)) = executor.investigate(example) else { continue };
+            let Some(mut record) = executor.investigate(example) else { continue };
             // The first failing seed repeats the finding, also if a shorter run was shrunk in its place.
-            record.repro_seed = searched.totals.findings[at].seed;
-            let position = example.position.filter(|_| starts_from_nothing && record.needs_repro);
+            record.seed = searched.totals.findings[at].first_seed;
+            let position = example.position.filter(|_| starts_from_nothing && !record.seed_repeats);
             if let Some(seed) = position.and_then(|position| search_seed::encode(base, position, self.runs)) {
-                (record.repro_seed, record.needs_repro) = (seed, false);
+                record.seed = seed;
+                record.seed_repeats = true;
             }
             searched.totals.findings[at].replace_repro(record);
             tolerate(self.checkpoint(&mut searched.totals))?;
-            let record = &searched.totals.findings[at];
-            simulated.extend(finding.map(|mut finding| {
-                (finding.count, finding.seed, finding.path) =
-                    (record.runs, record.repro_seed, record.local.path.clone());
-                finding.history_path.clone_from(&record.local.history_path);
-                (at, finding)
-            }));
         }
         let undecided = searched.first_unknown.as_ref().and_then(|origin| executor.undecided_repro(origin));
         let mut hunt = FinishedHunt {
@@ -244,9 +238,7 @@ impl<'a> Hunt<'a> {
                 options: HuntOptions { seeds: self.runs, ..options.clone() },
                 ..request.clone()
             },
-            engine: engine.clone(),
             search: self.search,
-            additional_faults: executor.additional_faults(),
             // Only processes stop shrinking when the user interrupts.
             interrupted: interrupted || (request.backend.is_some() && request.progress.stop.load(Ordering::Relaxed)),
             elapsed: if request.backend.is_some() { began.elapsed() } else { searched.totals.elapsed },
@@ -254,26 +246,28 @@ impl<'a> Hunt<'a> {
             scenario: self.scenario.clone(),
             directory: self.directory.clone(),
             searched,
-            simulated,
         };
         if let Some(directory) = &self.directory {
             // It is no finding, so its file is not named `*.repro.yaml`.
             let path = directory.path().join("undecided.yaml");
             if let Some(repro) = undecided {
-                tolerate(files::write(&path, repro.to_yaml().as_bytes()).map(|()| hunt.undecided = Some(path)))?;
+                tolerate(
+                    files::write(&path, repro.to_repro().as_str().as_bytes()).map(|()| hunt.undecided = Some(path)),
+                )?;
             }
-            let output = hunt.output();
-            if output.real.is_none() {
-                tolerate(store::write_result(directory, "coverage.json", &output.coverage))?;
+            let report = hunt.report();
+            if report.real.is_none() {
+                tolerate(store::write_result(directory, "coverage.json", &report.coverage))?;
             }
-            tolerate(store::write_result(directory, "hunt.json", &output))?;
+            tolerate(store::write_result(directory, "hunt.json", &Versioned::new(report)))?;
         }
         Ok(hunt)
     }
 
     /// Stores the totals and the repro files.
     fn checkpoint(&self, totals: &mut Totals) -> Result<(), Failure> {
-        let stored = self.directory.as_ref().map_or(Ok(()), |directory| store::write_checkpoint(directory, totals));
+        let stored =
+            self.directory.as_ref().map_or(Ok(()), |directory| store::write_checkpoint(self.engine, directory, totals));
         (self.notify)(HuntEvent::Checkpoint(totals));
         stored
     }

@@ -8,11 +8,10 @@ use std::time::{Duration, Instant};
 use duress_fault::Kind;
 use duress_hunt::guided::CaseFormat;
 use duress_hunt::{
-    Anomaly, Divergence, Example, Executor, FindingRecord, Origin, Purpose, Repro, RunResult, Totals, Tuning,
+    Anomaly, Divergence, Example, Executor, Finding, MachineRepro, Origin, Purpose, RunResult, Totals, Tuning,
 };
 use duress_scenario::Scenario;
 
-use super::Finding;
 use crate::{Failure, Interrupt, RunDir};
 
 /// A progress notification of [`Hunt::run`](super::Hunt::run).
@@ -52,9 +51,6 @@ pub struct Overtime {
     /// For shrinking and repeating each finding.
     pub finding: Duration,
 }
-
-/// A shrunk finding, with the typed form of one in state machines.
-pub(super) type Investigation = (FindingRecord, Option<Finding>);
 
 /// An executor that can also shrink and describe its runs.
 pub(super) trait HuntExecutor: Executor {
@@ -103,10 +99,10 @@ pub(super) trait HuntExecutor: Executor {
     fn set_deadline(&self, _deadline: Option<Instant>) {}
 
     /// Shrinks a failing run. Returns `None` if the run is not on record and does not fail again.
-    fn investigate(&self, example: &Example) -> Option<Investigation>;
+    fn investigate(&self, example: &Example) -> Option<Finding>;
 
     /// The repro of a run without a verdict, if no run directory is kept for it.
-    fn undecided_repro(&self, _origin: &Origin) -> Option<Repro> {
+    fn undecided_repro(&self, _origin: &Origin) -> Option<MachineRepro> {
         None
     }
 

@@ -1,17 +1,16 @@
-//! The result of a hunt on any executor, and its verdict in words.
+//! A hunt that has ended, with everything that its reports need.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use duress_checker_api::{Class, Conclusion, Tally, Verdict, combine, text};
-use duress_fault::Kind;
-use duress_hunt::{FindingRecord, ProgressSample, Searched, Totals};
+use duress_hunt::{ProgressSample, Searched, Totals};
 use duress_scenario::Scenario;
 
-use super::{Finding, HuntRequest, Search};
-use crate::{Engine, RunDir};
+use super::{HuntReport, HuntRequest, Search};
+use crate::RunDir;
 
-/// The result of a hunt.
+/// A hunt that has ended.
 #[must_use = "a violation is reported in the verdict, not as an error"]
 #[non_exhaustive]
 pub struct FinishedHunt {
@@ -21,10 +20,6 @@ pub struct FinishedHunt {
     pub request: HuntRequest,
     /// The kind of search.
     pub search: Search,
-    /// The kinds of faults that varied runs had beside the scenario's.
-    pub additional_faults: Vec<Kind>,
-    /// The typed form of findings in state machines, each with its position in the totals.
-    pub simulated: Vec<(usize, Finding)>,
     /// Whether the user stopped the hunt.
     pub interrupted: bool,
     /// The duration of the search. For processes it includes shrinking and reruns.
@@ -33,7 +28,6 @@ pub struct FinishedHunt {
     pub directory: Option<RunDir>,
     /// The repro file of the first run of state machines without a verdict.
     pub undecided: Option<PathBuf>,
-    pub(super) engine: Engine,
     pub(super) searched: Searched,
 }
 
@@ -77,7 +71,7 @@ impl FinishedHunt {
             Verdict::Invalid if self.interrupted => {
                 format!("INVALID; the hunt was interrupted, so there may be more violations{resume}")
             }
-            Verdict::Invalid if findings.iter().all(|finding| finding.history.is_some()) => {
+            Verdict::Invalid if findings.iter().all(|finding| finding.history_text.is_some()) => {
                 "INVALID, not repeatable".into()
             }
             Verdict::Invalid => format!("INVALID: {}", text::count(findings.len(), "finding")),
@@ -88,15 +82,18 @@ impl FinishedHunt {
         }
     }
 
-    /// The runs without a verdict, the failure rate and the verdict, as plain text.
-    pub fn closing_text(&self) -> String {
-        let lines = self.totals().caveats().into_iter().map(|(label, value)| format!("{label}: {value}\n"));
-        format!("{}{}\n\n{}", lines.collect::<String>(), self.totals().statistics(), self.headline())
-    }
-
-    /// The shell command that replays a finding. Empty if the hunt stores no files.
-    pub fn replay_command(&self, finding: &FindingRecord) -> String {
-        let command = |path| self.engine.frontend().command_line("replay", path) + &finding.local.replay_options;
-        finding.local.path.as_deref().map(command).unwrap_or_default()
+    /// The result as the library returns it and as JSON has it, without the path of the HTML report.
+    pub fn report(&self) -> HuntReport {
+        let mut report = HuntReport::new(self.totals(), self.conclusion(), self.headline());
+        report.interrupted = self.interrupted;
+        report.stats.elapsed_s = self.elapsed.as_secs_f64();
+        report.first_unknown_repro.clone_from(&self.undecided);
+        let Some(directory) = &self.directory else { return report };
+        report.directory = Some(directory.path().to_owned());
+        let rows = report.real.iter_mut().flat_map(|real| &mut real.undecided);
+        for (row, runs) in rows.zip(self.totals().undecided.values()) {
+            row.run = runs.run.as_ref().and_then(|name| directory.hunted_run(name)).map(|run| run.path().to_owned());
+        }
+        report
     }
 }

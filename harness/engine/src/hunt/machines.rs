@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 use duress_fault::Kind;
 use duress_hunt::guided::{CaseFormat, can_guide};
 use duress_hunt::{
-    Capabilities, CaseSize, Divergence, Example, Executor, ExtraFaults, FindingRecord, GRACE, KeptRun, Machines,
-    Origin, Property, Repro, Shrunk, Totals, Worker, budget_of, check_run, coverage,
+    Capabilities, CaseSize, Divergence, Example, Executor, ExtraFaults, Finding, GRACE, KeptRun, MachineRepro,
+    Machines, Origin, Property, Shrunk, Totals, Worker, budget_of, check_run, coverage,
 };
+use duress_hunt::{FailingRun, Rate, measure_nearby};
 use duress_scenario::Scenario;
 
-use super::executor::{HuntExecutor, Investigation, tuned};
-use super::{Finding, HuntOptions, Overtime};
+use super::executor::{HuntExecutor, tuned};
+use super::{HuntOptions, Overtime, finding};
 use crate::scenario::fault_model_caveat;
 use crate::simulation::simulator;
 use crate::{Engine, Failure, assemble, program, replay};
@@ -44,9 +45,8 @@ impl<'a> MachineExecutor<'a> {
     /// The failing run as the search saw it, or else as a new simulation gives it.
     fn unshrunk(&self, example: &Example, may_simulate: bool) -> Option<Shrunk> {
         let property = Property::from_name(&example.anomaly.checker);
-        let (case, run, violation) = match &example.kept {
-            KeptRun::InMemory(kept) if !may_simulate => {
-                let (case, run, violations) = &**kept;
+        let (case, run, violation) = match example.kept.get() {
+            Some(FailingRun { case, run, violations }) if !may_simulate => {
                 (case.clone(), run.clone(), violations.iter().find(|one| one.property == property)?.clone())
             }
             _ => {
@@ -80,22 +80,21 @@ impl<'a> MachineExecutor<'a> {
             let case = self.machines.case(&origin);
             let run = simulator.simulate(&case);
             let violation = check_run(&run, &checkers, &budget_of(&case.scenario)).into_violation(&example.anomaly)?;
-            let kept = KeptRun::InMemory(Arc::new((case, run, vec![violation])));
+            let kept = KeptRun::InMemory(Arc::new(FailingRun { case, run, violations: vec![violation] }));
             Some(Example { origin, kept, ..example.clone() })
         })
     }
 
-    fn finding(&self, example: &Example, repeatable: bool, shrunk: Shrunk) -> Investigation {
-        let (origin, scenario) = (&example.origin, &self.machines.scenario);
-        let finding = Finding::new(scenario, origin.seed(), origin.recipe().is_some(), repeatable, shrunk);
-        let mut record = finding.record(&example.anomaly.signature);
-        if let Origin::Written(_) = origin {
-            record.remarks.insert(0, "The run is the scenario as written, as `run --backend sim` executes it.".into());
+    fn finding(&self, example: &Example, shrunk: Shrunk, repeatable: bool, rate: Option<Rate>) -> Finding {
+        let scenario = &self.machines.scenario;
+        let mut finding = finding::describe(scenario, example, shrunk, repeatable, rate);
+        if let Origin::Written(_) = example.origin {
+            finding.remarks.insert(0, "The run is the scenario as written, as `run --backend sim` executes it.".into());
         }
         if replay::runs_programs(self.engine, scenario) {
-            record.local.replay_options = " --allow-programs".into();
+            finding.replay_options = " --allow-programs".into();
         }
-        (record, Some(finding))
+        finding
     }
 
     /// The target's clock assumption, and whether this hunt's faults respect it.
@@ -137,9 +136,9 @@ impl Executor for MachineExecutor<'_> {
         self.machines.worker(simulator(self.engine))
     }
 
-    fn describe(&self, example: &Example) -> FindingRecord {
+    fn describe(&self, example: &Example) -> Finding {
         let shrunk = self.unshrunk(example, false).expect("the worker keeps every failing run");
-        self.finding(example, true, shrunk).0
+        self.finding(example, shrunk, true, None)
     }
 }
 
@@ -187,7 +186,7 @@ impl HuntExecutor for MachineExecutor<'_> {
         divergence.inspect(|divergence| self.engine.warn(&format!("warning: {divergence}")))
     }
 
-    fn investigate(&self, example: &Example) -> Option<Investigation> {
+    fn investigate(&self, example: &Example) -> Option<Finding> {
         let is_limit = Property::from_name(&example.anomaly.checker).is_limit();
         let shorter = if is_limit { None } else { self.shorter_example(example) };
         let example = shorter.as_ref().unwrap_or(example);
@@ -203,18 +202,21 @@ impl HuntExecutor for MachineExecutor<'_> {
             let mut original = self.unshrunk(example, false)?;
             // Every report format shows the summary.
             original.violation.summary.push_str(" (not repeatable)");
-            return Some(self.finding(example, false, original));
+            return Some(self.finding(example, original, false, None));
         };
-        let found = self.finding(example, true, shrunk);
-        match found.1.as_ref().is_some_and(|finding| finding.repro().fits_a_file()) {
-            true => Some(found),
-            false => Some(self.finding(example, true, self.unshrunk(example, false)?)),
-        }
+        let fits = finding::repro(&example.anomaly, &shrunk, None).fits_a_file();
+        let shrunk = if fits { shrunk } else { self.unshrunk(example, false)? };
+        // Nearby runs have other faults and more load, about which a limit says nothing.
+        let is_measured = !is_limit && !self.shrink.is_zero();
+        let rate = is_measured.then(|| measure_nearby(&shrunk.case, &shrunk.violation.property, make().as_mut()));
+        Some(self.finding(example, shrunk, true, rate))
     }
 
-    fn undecided_repro(&self, origin: &Origin) -> Option<Repro> {
+    fn undecided_repro(&self, origin: &Origin) -> Option<MachineRepro> {
         let case = self.machines.case(origin);
-        Some(Repro {
+        Some(MachineRepro {
+            signature: String::new(),
+            rate: None,
             version: program::version(),
             property: Property::from_name("undecided"),
             summary: format!("The run with seed {} was inconclusive.", origin.seed()),

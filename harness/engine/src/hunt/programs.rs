@@ -45,5 +45,5 @@ mod variables;
 mod window;
 
 pub(super) use executor::ProgramExecutor;
-pub use fix_check::{FixAnswer, FixCheck, FixReport};
+pub use fix_check::{FixCheck, FixReport};
 pub use probe::Goal;

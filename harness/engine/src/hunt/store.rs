@@ -1,8 +1,10 @@
 //! The files in a hunt's directory: its inputs, its checkpoint, its repros and its results.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use duress_hunt::{FindingRecord, Totals};
+use duress_core::migration;
+use duress_hunt::{Finding, Totals};
 use duress_scenario::Scenario;
 use duress_secrets::{StoredScenario, stored};
 use serde::Serialize;
@@ -84,7 +86,7 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
     if flags(&String::from_utf8_lossy(&stored_settings)) != flags(&settings(request)) {
         return Err(refuse("--backend or --also differs from the latest hunt"));
     }
-    let Some(earlier) = read_json::<Versioned<Inputs>>(&directory.path().join(INPUTS))? else {
+    let Some(earlier) = read_json::<Versioned<Inputs>>(&directory.path().join(INPUTS), |_| {})? else {
         engine.warn("warning: the earlier runs have no record of their programs, so a change to those goes unnoticed");
         return Ok(directory);
     };
@@ -97,7 +99,7 @@ pub(super) fn reopen(engine: &Engine, scenario: &mut Scenario, request: &HuntReq
         return Err(refuse(&format!("{difference}, compared with the latest hunt")));
     }
     let file = directory.path().join(USED_FILES);
-    let used = read_json::<Versioned<UsedFiles>>(&file)?.map(|used| used.contents).unwrap_or_default();
+    let used = read_json::<Versioned<UsedFiles>>(&file, |_| {})?.map(|used| used.contents).unwrap_or_default();
     FileRecorder::of(engine).start(scenario);
     FileRecorder::of(engine).resume(used).map_err(|change| refuse(&format!("{change} since the latest hunt")))?;
     FileRecorder::of(engine).store_in(file).map(|()| directory)
@@ -115,10 +117,13 @@ pub(super) fn read(file: &Path) -> Result<Option<Vec<u8>>, Failure> {
     read().map_err(|error| Failure::Usage(format!("cannot read {}: {error}", file.display())))
 }
 
-fn read_json<T: serde::de::DeserializeOwned>(file: &Path) -> Result<Option<T>, Failure> {
+fn read_json<T: serde::de::DeserializeOwned>(
+    file: &Path,
+    upgrade: fn(&mut serde_json::Value),
+) -> Result<Option<T>, Failure> {
     let parse = |bytes: Vec<u8>| {
         versioned::require_known(&bytes)?;
-        serde_json::from_slice(&bytes).map_err(|error| error.to_string())
+        files::parse_upgraded(&bytes, upgrade).map_err(|error| error.to_string())
     };
     read(file)?.map(parse).transpose().map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))
 }
@@ -127,41 +132,50 @@ fn read_json<T: serde::de::DeserializeOwned>(file: &Path) -> Result<Option<T>, F
 pub(super) fn read_checkpoint(directory: &RunDir) -> Result<Option<Totals>, Failure> {
     let file = directory.path().join(CHECKPOINT);
     let validate = |totals: Totals| totals.validate(false).map(|()| totals);
-    read_json(&file)?
+    read_json(&file, migration::hunts::upgrade_checkpoint)?
         .map(validate)
         .transpose()
         .map_err(|problem| Failure::Usage(format!("{}: {problem}", file.display())))
 }
 
 /// Writes the files of each finding, notes their paths, and writes the checkpoint.
-pub(super) fn write_checkpoint(directory: &RunDir, totals: &mut Totals) -> Result<(), Failure> {
-    for at in 0..totals.findings.len() {
-        let stem = file_stem(&totals.findings[at]);
-        let others = totals.findings[..at].iter().filter(|earlier| file_stem(earlier) == stem).count();
-        write_finding(directory.path(), &mut totals.findings[at], others)?;
-    }
+pub(super) fn write_checkpoint(engine: &Engine, directory: &RunDir, totals: &mut Totals) -> Result<(), Failure> {
+    write_findings(engine, directory.path(), &mut totals.findings)?;
     let json = serde_json::to_vec(&Versioned::new(totals))
         .map_err(|e| Failure::infrastructure("cannot serialize the totals", e))?;
     replace(&directory.path().join(CHECKPOINT), &json)
 }
 
-/// Writes the files of a finding, which follows `others` of the same property, and notes their paths.
-pub(super) fn write_finding(directory: &Path, finding: &mut FindingRecord, others: usize) -> Result<(), Failure> {
-    let name = if others == 0 { file_stem(finding) } else { format!("{}.{}", file_stem(finding), others + 1) };
-    let write = |extension: &str, text: &String| {
-        let path = directory.join(format!("{name}.{extension}"));
-        replace(&path, text.as_bytes()).map(|()| path)
-    };
-    finding.local.path = Some(write("repro.yaml", &finding.repro)?);
-    if let Some(history) = &finding.history {
-        finding.local.history_path = Some(write("history.jsonl", history)?);
+/// Writes the files of findings into a directory, and notes their paths and their commands.
+pub fn write_findings(engine: &Engine, directory: &Path, findings: &mut [Finding]) -> Result<(), Failure> {
+    let mut earlier: BTreeMap<String, usize> = BTreeMap::new();
+    for finding in findings {
+        let stem = file_stem(finding);
+        let count = earlier.entry(stem.clone()).or_default();
+        *count += 1;
+        let name = if *count == 1 { stem } else { format!("{stem}.{count}") };
+        let path = directory.join(format!("{name}.repro.yaml"));
+        replace(&path, finding.repro.as_str().as_bytes())?;
+        finding.replay = engine.frontend().command_line("replay", &path) + &finding.replay_options;
+        finding.path = Some(path);
+        if let Some(history) = &finding.history_text {
+            let path = directory.join(format!("{name}.history.jsonl"));
+            replace(&path, history.as_bytes())?;
+            finding.history_path = Some(path);
+        }
     }
     Ok(())
 }
 
 /// A property's name as a file name. The name may come from a user's checker or from a stored file.
-fn file_stem(finding: &FindingRecord) -> String {
-    finding.property.chars().take(64).map(|c| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' }).collect()
+fn file_stem(finding: &Finding) -> String {
+    finding
+        .property
+        .name()
+        .chars()
+        .take(64)
+        .map(|c| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' })
+        .collect()
 }
 
 /// Writes a result file, without the field that names the HTML report.

@@ -8,7 +8,7 @@ use duress_checker_api::{Results, Tally, Verdict, combine, text};
 use duress_core::history::{Event, EventKind};
 use duress_deploy_api::Backend;
 use duress_fault::{Fault, Selector, TimedFault, Trigger};
-use duress_hunt::{Property, Repro};
+use duress_hunt::{MachineRepro, Property};
 use duress_scenario::{Faults, Scenario};
 
 use super::{Provenance, ReproSource};
@@ -156,7 +156,7 @@ impl ReplayTally {
 
 /// A scenario with the repro's faults under maximum load, because the few shrunk operations would rarely hit the race
 /// on real processes. Times are multiplied by `stretch`, and leaders and lock holders are selected by role.
-pub(super) fn stretched(engine: &Engine, repro: &Repro, source: ReproSource, stretch: u32) -> Scenario {
+pub(super) fn stretched(engine: &Engine, repro: &MachineRepro, source: ReproSource, stretch: u32) -> Scenario {
     let run = simulator(engine).simulate(&repro.case);
     if let Some(mismatch) = trace::repro_mismatch(repro, &run).filter(|_| source != ReproSource::StoredRun) {
         engine.warn(&format!("warning: {mismatch}. Leaders and lock holders are taken from the new run."));

@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::Verdict;
+use duress_hunt::Rate;
 use duress_hunt::{
-    CaseRunner, Recurrence, Repro, RunCheck, TraceEvent, TraceStep, budget_of, check_run, counterexample, search_nearby,
+    CaseRunner, MachineRepro, Recurrence, RunCheck, TraceEvent, TraceStep, budget_of, check_run, counterexample,
+    search_nearby,
 };
 use duress_machine_sim::SimRun;
 
@@ -23,20 +25,22 @@ pub struct ReplayOptions {
     pub trace: bool,
     /// How long to try nearby seeds if the run differs from the stored one and misses the violation. Default: 5 s.
     pub search: Duration,
+    /// Whether to try nearby seeds also after an identical run, and only until enough have passed to show a fix.
+    pub checks_fix: bool,
     /// The directory under which a new repro file is stored if that search finds the violation.
     pub out: Option<PathBuf>,
 }
 
 impl Default for ReplayOptions {
     fn default() -> ReplayOptions {
-        ReplayOptions { times: 1, trace: false, search: Duration::from_secs(5), out: None }
+        ReplayOptions { times: 1, trace: false, search: Duration::from_secs(5), checks_fix: false, out: None }
     }
 }
 
 /// Simulates a repro and checks whether its violation still occurs. During a search, `searched` gets the number of runs.
 pub fn replay(
     engine: &Engine,
-    repro: &Repro,
+    repro: &MachineRepro,
     source: ReproSource,
     options: &ReplayOptions,
     searched: &dyn Fn(u64),
@@ -52,8 +56,9 @@ pub fn replay(
         &budget_of(&repro.case.scenario),
     );
     let same = run.trace_hash == repro.trace_hash;
-    let search = (!same && checked.violation_of(&repro.property).is_none() && !options.search.is_zero())
-        .then(|| search(engine, simulator.as_mut(), repro, options, searched));
+    let search =
+        ((!same || options.checks_fix) && checked.violation_of(&repro.property).is_none() && !options.search.is_zero())
+            .then(|| search(engine, simulator.as_mut(), repro, options, searched));
 
     let recurrence = search.as_ref().and_then(|search| search.nearby.found.as_ref());
     let (shown, violation) = match recurrence {
@@ -88,7 +93,7 @@ pub fn replay(
 /// Simulates the repro `options.times` times. Returns the last run, and its steps if they were requested.
 fn simulate(
     simulator: &mut dyn CaseRunner,
-    repro: &Repro,
+    repro: &MachineRepro,
     options: &ReplayOptions,
 ) -> Result<(SimRun, Vec<TraceStep>), Failure> {
     let mut steps = Vec::new();
@@ -118,7 +123,7 @@ fn simulate(
 
 /// The verdict and summary of a replay that did not show the stored violation. A search covers a sample of seeds only, so
 /// a run that differs is never valid.
-fn without_the_violation(repro: &Repro, checked: &RunCheck, same: bool) -> (Verdict, String) {
+fn without_the_violation(repro: &MachineRepro, checked: &RunCheck, same: bool) -> (Verdict, String) {
     let property = &repro.property;
     if !checked.violations.is_empty() {
         let others: Vec<&str> = checked.violations.iter().map(|v| v.property.name()).collect();
@@ -131,7 +136,7 @@ fn without_the_violation(repro: &Repro, checked: &RunCheck, same: bool) -> (Verd
     }
 }
 
-fn explain_difference(repro: &Repro, source: ReproSource) -> String {
+fn explain_difference(repro: &MachineRepro, source: ReproSource) -> String {
     let (then, now) = (&repro.version, program::version());
     match source {
         ReproSource::StoredRun => "The bundle has no repro file, so the stored scenario was simulated again.".into(),
@@ -149,25 +154,29 @@ fn explain_difference(repro: &Repro, source: ReproSource) -> String {
 fn search(
     engine: &Engine,
     simulator: &mut dyn CaseRunner,
-    repro: &Repro,
+    repro: &MachineRepro,
     options: &ReplayOptions,
     searched: &dyn Fn(u64),
 ) -> NearbyReport {
     let started = Instant::now();
-    let nearby = search_nearby(&repro.case, &repro.property, simulator, |runs| {
-        searched(runs);
-        runs == 0 || started.elapsed() < options.search
+    let needed = repro.rate.and_then(Rate::runs_for_a_fix).filter(|_| options.checks_fix);
+    let nearby = search_nearby(&repro.case, &repro.property, simulator, |counts| {
+        searched(counts.runs);
+        let is_answered = needed.is_some_and(|needed| counts.passed >= needed.into() || counts.other > 0);
+        !is_answered && (counts.runs == 0 || started.elapsed() < options.search)
     });
     let elapsed = started.elapsed();
     let warn = |failure: &Failure| engine.warn(&format!("warning: cannot save the new repro: {failure}"));
     let to_save = nearby.found.as_ref().zip(options.out.as_deref());
-    let file = to_save.and_then(|(found, out)| save(engine, found, out).inspect_err(warn).ok());
+    let file = to_save.and_then(|(found, out)| save(engine, repro, found, out).inspect_err(warn).ok());
     NearbyReport { nearby, elapsed, file }
 }
 
 /// Writes a repro file that this version repeats exactly.
-fn save(engine: &Engine, found: &Recurrence, out: &Path) -> Result<PathBuf, Failure> {
-    let repro = Repro {
+fn save(engine: &Engine, original: &MachineRepro, found: &Recurrence, out: &Path) -> Result<PathBuf, Failure> {
+    let repro = MachineRepro {
+        signature: original.signature.clone(),
+        rate: None,
         version: program::version(),
         property: found.violation.property.clone(),
         summary: found.violation.summary.clone(),
@@ -176,5 +185,5 @@ fn save(engine: &Engine, found: &Recurrence, out: &Path) -> Result<PathBuf, Fail
     };
     let directory = RunDir::create(engine, out, &format!("{}-replay", repro.case.scenario.name))?;
     let file = directory.path().join(format!("{}.repro.yaml", repro.property));
-    files::write(&file, repro.to_yaml().as_bytes()).map(|()| file)
+    files::write(&file, repro.to_repro().as_str().as_bytes()).map(|()| file)
 }

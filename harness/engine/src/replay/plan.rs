@@ -5,7 +5,7 @@ use std::path::Path;
 
 use duress_checker_api::Verdict;
 use duress_deploy_api::Backend;
-use duress_hunt::{Anomaly, Property, Repro};
+use duress_hunt::{Anomaly, MachineRepro, Property};
 use duress_scenario::{Options, Scenario};
 use duress_secrets::Mask;
 
@@ -25,7 +25,7 @@ const DEFAULT_STRETCH: u32 = 3;
 /// The executor of a replay, with its input.
 pub enum ReplayPlan {
     /// Exactly, in the simulator of state machines.
-    Machines(Box<Repro>, ReproSource),
+    Machines(Box<MachineRepro>, ReproSource),
     /// Exactly, in the simulator of programs.
     Programs(Box<ProgramRepro>),
     /// On a real cluster, where the outcome depends on timing.
@@ -59,7 +59,7 @@ impl ReplayPlanner<'_> {
 
     /// Plans the replay of a repro that was read from `path`. Errors call it `name`.
     pub fn file(&self, bytes: &[u8], name: &str, path: &Path) -> Result<ReplayPlan, Failure> {
-        if let Some(header) = ReproHeader::parse(bytes) {
+        if let Some(header) = ReproHeader::parse(bytes, name)? {
             return self.processes(bytes, name, header, path);
         }
         let (repro, source) = parse(self.engine, bytes, name, path)?;
@@ -67,7 +67,7 @@ impl ReplayPlanner<'_> {
     }
 
     /// Plans the replay of a finding in state machines.
-    pub fn machines(&self, mut repro: Repro, source: ReproSource) -> Result<ReplayPlan, Failure> {
+    pub fn machines(&self, mut repro: MachineRepro, source: ReproSource) -> Result<ReplayPlan, Failure> {
         assemble::require_simulatable(self.engine, &repro.case.scenario)?;
         self.authorize(&mut repro.case.scenario)?;
         let Some(backend) = self.backend.filter(|name| *name != SIM) else {
@@ -118,8 +118,8 @@ impl ReplayPlanner<'_> {
             let replay = ClusterReplay { backend, scenario, property, stretch: None, other_version: None, provenance };
             return Ok(ReplayPlan::Cluster(Box::new(replay)));
         };
-        let checker = Some(header.envelope.checker).filter(|name| !name.is_empty());
-        let signature = Mask::for_scenario(&scenario.to_yaml()).identifier(&header.signature);
+        let checker = Some(header.finding.property).filter(|name| !name.is_empty());
+        let signature = Mask::for_scenario(&scenario.to_yaml()).identifier(&header.finding.signature);
         Ok(ReplayPlan::Programs(Box::new(ProgramRepro { scenario, checker, signature, recorded, provenance })))
     }
 
@@ -137,7 +137,6 @@ impl ReplayPlanner<'_> {
     fn processes(&self, bytes: &[u8], name: &str, header: ReproHeader, file: &Path) -> Result<ReplayPlan, Failure> {
         let backend = self.select_backend("repro", header.simulation.is_some())?;
         let (mut text, plugins) = (String::from_utf8_lossy(bytes).into_owned(), self.engine.definitions());
-        ReproHeader::require_intact(&text, name)?;
         // Full validation reads the files that the scenario names, so it waits for consent too.
         self.authorize(&mut Scenario::parse_stored(&text, name, &plugins).map_err(usage)?)?;
         let mut provenance = Provenance::default();
@@ -148,7 +147,7 @@ impl ReplayPlanner<'_> {
         {
             directories.insert(recorded.into(), Vec::from_iter(own.canonicalize()));
         }
-        if let Some(recorded) = header.project() {
+        if let Some(recorded) = header.project.clone() {
             let starts = project::default_starts(file);
             if self.checks_fix {
                 recorded.require_own_programs(&text, &starts)?;
@@ -167,7 +166,7 @@ impl ReplayPlanner<'_> {
         };
         let mut scenario = Scenario::parse(&text, name, &[], &plugins).map_err(usage)?;
         scenario.seed.get_or_insert_with(fresh_seed);
-        self.unchanged(backend, scenario, Property::from_name(&header.checker), header, provenance)
+        self.unchanged(backend, scenario, Property::from_name(&header.finding.property), header, provenance)
     }
 
     fn authorize(&self, scenario: &mut Scenario) -> Result<(), Failure> {

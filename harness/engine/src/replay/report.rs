@@ -66,6 +66,33 @@ impl fmt::Debug for ReplayReport {
     }
 }
 
+/// The answer to whether the bug of a repro is fixed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FixAnswer {
+    /// A run had the repro's violation, or another one.
+    Broken,
+    /// So many runs passed in the repro's situation that the bug would have shown.
+    Fixed,
+    /// The runs passed in the repro's situation, but the repro has no rate that says how many are enough.
+    Unmeasured,
+    /// Too few runs reached the situation.
+    NotReached,
+}
+
+impl ReplayReport {
+    /// The answer of a [check](super::ReplayOptions::checks_fix), in which `needed` nearby runs had to pass.
+    pub fn fix_answer(&self, needed: Option<u32>) -> FixAnswer {
+        let nearby = self.search.as_ref().map(|search| &search.nearby);
+        let passed = nearby.map_or(0, |nearby| nearby.passed);
+        match needed {
+            _ if self.verdict == Verdict::Invalid || nearby.is_some_and(|nearby| nearby.other > 0) => FixAnswer::Broken,
+            Some(needed) if passed >= needed.into() => FixAnswer::Fixed,
+            None if passed > 0 => FixAnswer::Unmeasured,
+            _ => FixAnswer::NotReached,
+        }
+    }
+}
+
 /// A finished search of nearby seeds.
 pub struct NearbyReport {
     /// The counts, and the run that was found.
@@ -78,7 +105,7 @@ pub struct NearbyReport {
 
 impl NearbyReport {
     fn text(&self) -> String {
-        let NearbySearch { runs, other, unknown, found } = &self.nearby;
+        let NearbySearch { runs, other, unknown, found, .. } = &self.nearby;
         if let Some(found) = found {
             let file = self.file.as_ref().map(|file| format!("\nNew repro: {}", file.display()));
             return format!(

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use duress_hunt::{Case, Property, Repro};
+use duress_hunt::Repro;
+use duress_hunt::{Case, MachineRepro, Property};
 use duress_scenario::Scenario;
 
-use super::ReproHeader;
 use crate::simulation::{simulator, trace};
 use crate::{Engine, Failure, program};
 
@@ -39,11 +39,12 @@ pub fn finding_in(directory: &Path) -> Result<PathBuf, Failure> {
     }
 }
 
-/// The scenario text of a repro file, without its header line. Returns `None` for a repro of state machines.
-fn scenario_in(repro: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(repro).ok()?;
-    ReproHeader::parse(text.as_bytes())?;
-    text.split_once('\n').map(|(_, scenario)| scenario.to_owned())
+/// The scenario of a repro file, without its finding and its recording. Returns `None` for a repro of state machines.
+fn scenario_in(file: &Path) -> Option<serde_yaml::Mapping> {
+    let repro = Repro::open(&std::fs::read(file).ok()?).ok()?.filter(|repro| !repro.is_of_machines())?;
+    let mut scenario: serde_yaml::Mapping = repro.read().ok()?;
+    scenario.retain(|key, _| key != "finding" && key != "recording");
+    Some(scenario)
 }
 
 /// Whether running a scenario would start programs that it names, so that one from a repro or a bundle needs consent.
@@ -54,20 +55,21 @@ pub fn runs_programs(engine: &Engine, scenario: &Scenario) -> bool {
 }
 
 /// Parses a repro that was read from `path`. Errors call it `name`, which differs from the path inside a bundle.
-pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(Repro, ReproSource), Failure> {
+pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(MachineRepro, ReproSource), Failure> {
     let definitions = engine.definitions();
-    let repro = Repro::parse(bytes, name, &definitions).map_err(|error| {
-        if Scenario::parse_bytes(bytes, name, &[], &definitions).is_err() {
+    let repro = MachineRepro::parse(bytes, name, &definitions).map_err(|error| {
+        if Repro::open(bytes) != Ok(None) || Scenario::parse_bytes(bytes, name, &[], &definitions).is_err() {
             return Failure::Usage(error.to_string());
         }
         let [run, hunt] = ["run", "hunt"].map(|subcommand| engine.frontend().command_line(subcommand, path));
         Failure::Usage(format!("{name} is a scenario, not a repro file; use `{run}` or `{hunt}`"))
     })?;
-    Ok((repro, ReproSource::File { edited: Repro::is_edited(&String::from_utf8_lossy(bytes)) }))
+    let is_intact = MachineRepro::matches_checksum(&String::from_utf8_lossy(bytes));
+    Ok((repro, ReproSource::File { edited: is_intact.map(|is_intact| !is_intact) }))
 }
 
 /// The finding of a simulated run that was bundled without a repro, because it could not be repeated. It has no trace hash.
-pub fn stored_simulation(engine: &Engine, scenario: &[u8], violated: &[String]) -> Result<Repro, Failure> {
+pub fn stored_simulation(engine: &Engine, scenario: &[u8], violated: &[String]) -> Result<MachineRepro, Failure> {
     let name = "the bundle's scenario";
     let scenario = Scenario::parse_stored(&String::from_utf8_lossy(scenario), name, &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
@@ -83,5 +85,13 @@ pub fn stored_simulation(engine: &Engine, scenario: &[u8], violated: &[String]) 
         )));
     };
     let case = Case { counts_bytes: false, ..case };
-    Ok(Repro { version: "unknown".into(), property, summary: String::new(), trace_hash: 0, case })
+    Ok(MachineRepro {
+        signature: String::new(),
+        rate: None,
+        version: "unknown".into(),
+        property,
+        summary: String::new(),
+        trace_hash: 0,
+        case,
+    })
 }

@@ -4,7 +4,7 @@
 //! as a message diagram or a repro file, describes the stored run only if the two match.
 
 use duress_core::history::{Event, jsonl};
-use duress_hunt::{Case, Repro};
+use duress_hunt::{Case, MachineRepro};
 use duress_machine_sim::SimRun;
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,7 @@ pub fn same_history(run: &SimRun, stored: &[Event]) -> bool {
 }
 
 /// The message for a repro whose trace hash differs from that of its simulation. `None` if they match.
-pub fn repro_mismatch(repro: &Repro, run: &SimRun) -> Option<String> {
+pub fn repro_mismatch(repro: &MachineRepro, run: &SimRun) -> Option<String> {
     (run.trace_hash != repro.trace_hash).then(|| {
         format!(
             "the run differs from the recorded run: Duress {} stored the trace hash {:016x}, and Duress {} \

@@ -308,7 +308,7 @@ impl ActiveRun<'_> {
                         self.flush_connection(at, from, to);
                     }
                     _ if now >= since + ACK_TIMEOUT => {
-                        self.s.coverage.count("connection broken", "in flight lost", "");
+                        self.s.coverage.count("connection broken", "messages lost", "");
                         self.break_connection(at);
                     }
                     _ => {

@@ -26,7 +26,6 @@ mod calls;
 mod clients;
 mod clock;
 mod connections;
-mod coverage;
 mod digest;
 mod disk;
 mod erased;
@@ -55,7 +54,6 @@ mod typed;
 
 pub use activity::{Cause, NodeStep};
 pub use admin::{unsupported, unsupported_effect};
-pub use coverage::{Coverage, Situation};
 pub use digest::Digest;
 pub use duress_fault::TimedFault;
 pub use duress_lifecycle::Done;

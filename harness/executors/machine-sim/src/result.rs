@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use duress_core::history::{Event, Host};
+use duress_fault::Coverage;
 
-use crate::{Coverage, Numbers};
+use crate::Numbers;
 
 /// A finished run.
 #[derive(Clone, Debug)]

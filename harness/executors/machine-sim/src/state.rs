@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use duress_core::history::{Event as HistoryEvent, EventKind, Host, Time};
 use duress_core::seed::{Decision, Seed};
+use duress_fault::Coverage;
 use duress_lifecycle::{
     ClosingTest, Lifecycle, ReadBack, Repeats, Sessions, TestedWorkload, TrackerFactory, WorkingOperations,
 };
@@ -26,7 +27,7 @@ use crate::network::{Links, host_key};
 use crate::observer::{SimEvent, SimObserver};
 use crate::plan::{LatencyNanos, RandomizedMessages};
 use crate::slot::ClientSlot;
-use crate::{Coverage, SimOutcome, SimPlan, Stats};
+use crate::{SimOutcome, SimPlan, Stats};
 
 /// Decision topics, used as the first word of a decision's key.
 pub(crate) mod topic {

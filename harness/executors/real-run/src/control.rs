@@ -144,7 +144,6 @@ pub struct LiveNodeStatus {
     /// The wall clock's offset from true time, in nanoseconds.
     pub ahead_ns: i64,
     /// The hosts whose links to this node have an active fault.
-    #[serde(rename = "harmed_from")]
     pub faulty_from: Vec<Host>,
 }
 

@@ -108,6 +108,7 @@ impl Scenario {
                 let problem = Problem::new(&start, "the scenario is empty");
                 return Err(problem.suggest(minimal_example(plugins)));
             }
+            remove_repro_keys(&mut root);
             upgrade::check_format(&root)?;
             upgrade::upgrade(&mut root, Scope::Root, plugins)?;
             // A root that is not a map gets its own error below.
@@ -440,6 +441,16 @@ impl Scenario {
             ("format", FORMAT.into()),
             (stored::KEY, optional(references)),
         ])
+    }
+}
+
+/// Removes the keys that make a scenario a repro. `duress replay` reads them.
+fn remove_repro_keys(root: &mut duress_yaml::Node<SourceLocation>) {
+    const KEYS: [&str; 2] = ["finding", "recording"];
+    if KEYS.iter().all(|key| root.get(key).is_some())
+        && let duress_yaml::Value::Map(entries) = &mut root.value
+    {
+        entries.retain(|entry| !KEYS.contains(&entry.key.as_str()));
     }
 }
 

@@ -11,7 +11,7 @@ pub(crate) const FORMAT: u64 = 1;
 
 /// Refuses a scenario of a later release, whose other keys may mean nothing to this one.
 pub(crate) fn check_format(root: &Node<SourceLocation>) -> Result<(), Problem> {
-    // Other documents, such as the repros of state machines, have formats of their own.
+    // Other documents have formats of their own.
     let Some(node) = root.get("format").filter(|_| root.get("target").is_some()) else { return Ok(()) };
     match node.as_text().and_then(|text| text.parse::<u64>().ok()) {
         Some(format) if format > FORMAT => {

@@ -32,8 +32,11 @@ impl Passages {
     /// `None` for a repro, whose secrets are only copies.
     pub(crate) fn of_yaml_file(path: &Path) -> Option<Passages> {
         path.metadata().ok().filter(|file| file.is_file() && file.len() <= MAX_YAML_BYTES)?;
-        let text = std::fs::read_to_string(path).ok().filter(|text| !text.starts_with("# duress-repro"))?;
+        let text = std::fs::read_to_string(path).ok().filter(|text| !duress_core::migration::repro::is_old(text))?;
         let document: Value = duress_yaml::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+        if document.get("recording").is_some() {
+            return None;
+        }
         let is_compose = document.get("services").is_some() || document["target"]["kind"] == "compose";
         let mut passages = Passages::default();
         passages.add(&document, is_compose, false);

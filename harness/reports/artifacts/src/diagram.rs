@@ -6,7 +6,7 @@ use std::time::Duration;
 use duress_core::history::{Event, EventKind, Time};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, files, program, program_sim, replay, scenario};
-use duress_hunt::{Case, Repro, budget_of};
+use duress_hunt::{Case, MachineRepro, budget_of};
 use duress_machine_sim::SimRun;
 use duress_report::diagram::Diagram;
 use duress_stream::Recording;
@@ -42,7 +42,7 @@ pub struct Drawing {
 
 /// The input of a diagram.
 enum DiagramSource {
-    Finding(Box<Repro>),
+    Finding(Box<MachineRepro>),
     Simulated(RunDir),
     Real(RunDir),
 }
@@ -63,12 +63,12 @@ impl DiagramSource {
     }
 
     fn finding(engine: &Engine, file: &Path) -> Result<DiagramSource, Failure> {
-        if let Some(header) = replay::ReproHeader::read(file) {
+        if let Some(header) = replay::ReproHeader::read(file)? {
             let gone =
                 || Failure::Usage(format!("the run of {} is gone; replay it, and draw the new run", file.display()));
             return header.stored_run(file).map(DiagramSource::Real).ok_or_else(gone);
         }
-        let repro = Repro::parse(&files::read(file)?, &file.display().to_string(), &engine.definitions());
+        let repro = MachineRepro::parse(&files::read(file)?, &file.display().to_string(), &engine.definitions());
         Ok(DiagramSource::Finding(Box::new(repro.map_err(|error| Failure::Usage(error.to_string()))?)))
     }
 }
@@ -76,7 +76,7 @@ impl DiagramSource {
 /// Draws a repro. It stores no history, so if its trace differs, the new run is drawn and labelled as different.
 fn finding(
     engine: &Engine,
-    repro: &Repro,
+    repro: &MachineRepro,
     select_window: impl Fn((Time, Time)) -> (Time, Time),
 ) -> Result<Drawing, Failure> {
     assemble::require_simulatable(engine, &repro.case.scenario)?;

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use duress_checker_api::Report;
 use duress_checker_api::{Run, RunView, Verdict, text};
 use duress_core::plugin::TargetFacts;
 use duress_engine::simulation::simulator;
-use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, hunt, program, program_sim, scenario};
+use duress_engine::{Engine, Failure, RunDir, RunResults, SIM, assemble, check, program, program_sim, scenario};
+use duress_hunt::{Finding, Shrunk, Violation};
 use duress_report::ci::CiRun;
-use duress_report::html::{EventList, Finding, HtmlReport, counterexample_diagrams};
+use duress_report::html::{EventList, FindingSection, HtmlReport, counterexample_diagrams};
 use duress_report::terminal;
 use duress_report::text::{shell_path, shell_word};
 use duress_scenario::Scenario;
@@ -115,22 +117,44 @@ pub fn guarantees(facts: &TargetFacts) -> Vec<String> {
     stated.iter().filter(|(_, text)| !text.is_empty()).map(|(label, text)| format!("{label}: {text}")).collect()
 }
 
-/// The section of an HTML report for one finding of a hunt with `runs` runs.
-pub fn html_finding(engine: &Engine, finding: &hunt::Finding, runs: u64) -> Finding {
-    let shrunk = &finding.shrunk;
-    let (from, to) = messages::window_around(&shrunk.run.events, &shrunk.violation.core);
-    Finding {
-        excerpt: Vec::new(),
-        property: finding.property.to_string(),
-        summary: finding.summary(),
-        remarks: finding.remarks(runs),
-        counterexample: finding.counterexample(),
-        operations: finding_diagrams(engine, finding),
-        page: String::new(),
-        replay: finding.replay(engine),
-        // Drawing simulates the case again, which would show a different run if the finding is not repeatable.
-        diagram: if finding.repeatable { messages::draw(engine, &shrunk.case, from, to, false) } else { String::new() },
+/// The section of an HTML report for one finding of a hunt with `runs` runs. It has diagrams if this process has simulated
+/// the finding's run.
+pub fn html_finding(engine: &Engine, finding: &Finding, runs: u64) -> FindingSection {
+    let mut section = FindingSection {
+        property: finding.anomaly().to_string(),
+        summary: finding.summary.clone(),
+        remarks: remarks(finding, runs),
+        excerpt: finding.excerpt.clone(),
+        counterexample: finding.counterexample.clone(),
+        replay: finding.replay.clone(),
+        ..FindingSection::default()
+    };
+    let Some(shrunk) = finding.shrunk() else { return section };
+    section.operations = finding_diagrams(engine, shrunk);
+    // Drawing simulates the case again, which would show a different run if the finding is not repeatable.
+    if finding.repeatable {
+        let (from, to) = messages::window_around(&shrunk.run.events, &shrunk.violation.core);
+        section.diagram = messages::draw(engine, &shrunk.case, from, to, false);
     }
+    section
+}
+
+/// Sentences about a finding's frequency, its shrinking and its faults.
+pub(crate) fn remarks(finding: &Finding, runs: u64) -> Vec<String> {
+    let faults = finding.schedule.iter().map(|fault| format!("Fault {fault}."));
+    finding.all_remarks(runs).into_iter().chain(faults).collect()
+}
+
+/// The violation of a shrunk run as a checker's report. It has a core only for that `run` itself.
+pub fn violation_report(shrunk: &Shrunk, run: Option<&Run<'_>>) -> Report {
+    let Violation { property, summary, explanation, core } = &shrunk.violation;
+    let mut report =
+        Report::invalid(property.name(), summary).with_class(property.class()).with_explanation(explanation.clone());
+    if let Some(run) = run.filter(|run| std::ptr::eq(run.events, &shrunk.run.events[..])) {
+        let index_of = |invoked: &usize| run.spans.iter().position(|span| span.invoked == *invoked);
+        report.core = core.iter().filter_map(index_of).collect();
+    }
+    report
 }
 
 /// Renders an HTML report into a run's directory.
@@ -159,13 +183,13 @@ fn describe_drill(scenario: &Scenario, run: &RunView<'_>) -> String {
 }
 
 /// The diagrams of a finding. A hunt keeps only the text of a violation, so the shrunk history is checked again.
-fn finding_diagrams(engine: &Engine, finding: &hunt::Finding) -> String {
-    let Ok(run) = Run::new(&finding.shrunk.run.events, false) else { return String::new() };
-    let examiner = simulator(engine).checkers_for(&finding.shrunk.case.scenario, &finding.property);
-    let budget = duress_hunt::budget_of(&finding.shrunk.case.scenario);
+fn finding_diagrams(engine: &Engine, shrunk: &Shrunk) -> String {
+    let Ok(run) = Run::new(&shrunk.run.events, false) else { return String::new() };
+    let examiner = simulator(engine).checkers_for(&shrunk.case.scenario, &shrunk.violation.property);
+    let budget = duress_hunt::budget_of(&shrunk.case.scenario);
     let mut reports = examiner.decide(&run, &budget.into()).results.reports.into_iter();
     let report = reports.find(|report| {
-        report.verdict == duress_checker_api::Verdict::Invalid && report.checker == finding.property.name()
+        report.verdict == duress_checker_api::Verdict::Invalid && report.checker == shrunk.violation.property.name()
     });
-    counterexample_diagrams(&report.unwrap_or_else(|| finding.report(Some(&run))), &run)
+    counterexample_diagrams(&report.unwrap_or_else(|| violation_report(shrunk, Some(&run))), &run)
 }

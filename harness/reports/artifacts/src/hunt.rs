@@ -3,13 +3,13 @@
 pub mod coverage;
 
 use duress_checker_api::{Report, Results, Run, Table};
-use duress_engine::hunt::output::CoverageRow;
+use duress_engine::hunt::CoverageRow;
 use duress_engine::hunt::{FinishedHunt, Search};
 use duress_engine::scenario::describe;
 use duress_engine::{Engine, RunDir, check, program};
-use duress_hunt::{FindingRecord, ProgressSample};
+use duress_hunt::{Finding, ProgressSample};
 use duress_report::ci::{CiCheck, CiRun};
-use duress_report::html::{Curve, Finding, HtmlReport, counterexample_diagrams};
+use duress_report::html::{Curve, HtmlReport, counterexample_diagrams};
 use duress_report::text::{shell_path, shell_word};
 use duress_scenario::format_duration;
 
@@ -38,22 +38,20 @@ pub fn rerun_command(hunt: &FinishedHunt) -> String {
 /// Writes the HTML report of a hunt that has a directory, and that of each finding's run of processes.
 pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
     let (Some(directory), totals, scenario) = (&hunt.directory, hunt.totals(), &hunt.scenario) else { return };
-    let finding = |(at, record): (usize, &FindingRecord)| {
-        let mut page = match hunt.simulated.iter().find(|(position, _)| *position == at) {
-            Some((_, finding)) => html::html_finding(engine, finding, totals.runs),
-            None => finding_in_processes(engine, hunt, record).unwrap_or_default(),
-        };
-        (page.property, page.summary) = (record.anomaly().to_string(), record.summary.clone());
-        (page.counterexample, page.replay) = (record.counterexample.clone(), hunt.replay_command(record));
-        (page.remarks, page.excerpt) = (remarks(record, totals.runs), record.excerpt.clone());
-        let run = record.local.run.as_ref().and_then(|run| html::stored_report(&RunDir::open(run).ok()?));
+    let finding = |record: &Finding| {
+        let mut page = html::html_finding(engine, record, totals.runs);
+        if let Some(operations) = finding_in_processes(engine, record) {
+            page.operations = operations;
+        }
+        let run = record.run.as_ref().and_then(|run| html::stored_report(&RunDir::open(run).ok()?));
         let relative = run.as_ref().and_then(|report| report.strip_prefix(directory.path()).ok());
         page.page = relative.map(|path| path.display().to_string()).unwrap_or_default();
         page
     };
     // The timeline shows the first finding's run.
-    let run = hunt.simulated.first().and_then(|(_, first)| Run::new(first.history(), false).ok());
-    let reports = hunt.simulated.iter().map(|(_, finding)| finding.report(run.as_ref()));
+    let simulated = || totals.findings.iter().filter_map(Finding::shrunk);
+    let run = simulated().next().and_then(|first| Run::new(&first.run.events, false).ok());
+    let reports = simulated().map(|shrunk| html::violation_report(shrunk, run.as_ref()));
     let results = Results::from_reports(reports.chain(coverage_report(&CoverageRow::all(totals))).collect());
     let page = HtmlReport {
         name: &format!("{} (hunt)", scenario.name),
@@ -62,7 +60,7 @@ pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
         subject: format!("{}; {}", describe(scenario), totals.statistics()),
         guarantees: html::guarantees(scenario.target.facts()),
         commands: vec![("Rerun the hunt", rerun_command(hunt))],
-        findings: totals.findings.iter().enumerate().map(finding).collect(),
+        findings: totals.findings.iter().map(finding).collect(),
         curves: curves(hunt),
         results: Some(&results).filter(|results| !results.reports.is_empty()),
         run: run.as_ref().map(Into::into),
@@ -75,17 +73,13 @@ pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
 }
 
 /// Writes the report of a finding's stored run, and draws its operations.
-fn finding_in_processes(engine: &Engine, hunt: &FinishedHunt, record: &FindingRecord) -> Option<Finding> {
-    let directory = RunDir::open(record.local.run.as_ref()?).ok()?;
+fn finding_in_processes(engine: &Engine, record: &Finding) -> Option<String> {
+    let directory = RunDir::open(record.run.as_ref()?).ok()?;
     let (checked, scenario) =
         (check::recorded(&directory).ok()??, duress_engine::scenario::stored(engine, &directory).ok()?);
-    html::page(engine, &checked, &directory, &scenario, &hunt.replay_command(record));
-    let report = checked.results.reports.iter().find(|report| report.checker == record.property)?;
-    Some(Finding { operations: counterexample_diagrams(report, &checked.run()?), ..Finding::default() })
-}
-
-fn remarks(record: &FindingRecord, runs: u64) -> Vec<String> {
-    record.all_remarks(runs).into_iter().chain(record.schedule.iter().map(|fault| format!("Fault {fault}."))).collect()
+    html::page(engine, &checked, &directory, &scenario, &record.replay);
+    let report = checked.results.reports.iter().find(|report| report.checker == record.property.name())?;
+    Some(counterexample_diagrams(report, &checked.run()?))
 }
 
 fn coverage_report(situations: &[CoverageRow]) -> Option<Report> {
@@ -116,12 +110,12 @@ fn curves(hunt: &FinishedHunt) -> Vec<Curve> {
 /// Describes a hunt for CI reports: one test case per finding, or a single one if there are none.
 pub fn ci_report(hunt: &FinishedHunt) -> CiRun {
     let (totals, conclusion, first) = (hunt.totals(), hunt.conclusion(), hunt.totals().findings.first());
-    let check = |record: &FindingRecord| CiCheck {
-        name: record.property.clone(),
+    let check = |record: &Finding| CiCheck {
+        name: record.property.to_string(),
         verdict: conclusion.verdict,
         class: Some(record.class),
         summary: record.summary.clone(),
-        explanation: [remarks(record, totals.runs), record.explanation.clone()].concat(),
+        explanation: [html::remarks(record, totals.runs), record.explanation.clone()].concat(),
         opening: record.excerpt.clone(),
         source: source_line(&record.stack),
     };
@@ -136,13 +130,13 @@ pub fn ci_report(hunt: &FinishedHunt) -> CiRun {
     let stored = hunt.directory.as_ref().map(RunDir::scenario).unwrap_or_default();
     let file = hunt.request.source.as_ref().unwrap_or(&stored);
     let files = totals.findings.iter().flat_map(|record| {
-        let history = record.local.history_path.clone().filter(|_| record.history.is_some());
-        record.local.path.clone().into_iter().chain(history)
+        let history = record.history_path.clone().filter(|_| record.history_text.is_some());
+        record.path.clone().into_iter().chain(history)
     });
     let files = files.chain(hunt.directory.as_ref().and_then(html::stored_report));
     let mut sentences = vec![checks[0].summary.clone()];
-    if let Some(first) = first.filter(|first| !first.local.options.is_empty()) {
-        sentences.push(format!("With {}.", first.local.options.join(", ")));
+    if let Some(first) = first.filter(|first| !first.options.is_empty()) {
+        sentences.push(format!("With {}.", first.options.join(", ")));
     }
     sentences.extend(totals.excused_sentences());
     CiRun {
@@ -153,7 +147,7 @@ pub fn ci_report(hunt: &FinishedHunt) -> CiRun {
         summary: sentences.join(" "),
         checks,
         counterexample: first.map(|first| first.counterexample.clone()).unwrap_or_default(),
-        replay: first.map_or_else(|| rerun_command(hunt), |first| hunt.replay_command(first)),
+        replay: first.map_or_else(|| rerun_command(hunt), |first| first.replay.clone()),
         attachments: files.map(|file| file.display().to_string()).collect(),
         seconds: hunt.elapsed.as_secs_f64(),
     }

@@ -5,13 +5,16 @@ use std::fs::File;
 use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
+use duress_checker_api::Class;
 use duress_checker_api::Verdict;
+use duress_core::migration;
 use duress_engine::program_sim::{self, RECORD_FILE, RunFingerprint, SimulationRecord};
 use duress_engine::project::{self, Project};
 use duress_engine::replay::{ReproHeader, Reproduction};
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, Failure, RunDir, assemble, check, event_stream, files, node_logs, program, scenario};
-use duress_hunt::{Anomaly, Case, Repro, budget_of, check_run};
+use duress_hunt::Finding;
+use duress_hunt::{Anomaly, Case, MachineRepro, budget_of, check_run};
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
@@ -62,28 +65,14 @@ impl Part {
     }
 }
 
-/// A violation, as the stored results or the summary of shards describe it.
-#[derive(Deserialize)]
-pub(crate) struct Violation {
-    pub(crate) property: String,
-    /// Empty if it is not on record.
-    #[serde(default)]
-    pub(crate) signature: String,
-    pub(crate) summary: String,
-    pub(crate) explanation: Vec<String>,
-    /// The promise and the events that explain it. Empty for state machines.
-    #[serde(default)]
-    pub(crate) excerpt: Vec<String>,
-}
-
 /// The stored files and facts of a run, a hunt or a finding.
 pub(crate) struct Gathered {
     pub(crate) scenario: Scenario,
     pub(crate) parts: Vec<Part>,
     /// The first finding in simulated state machines.
-    pub(crate) repro: Option<Repro>,
+    pub(crate) repro: Option<MachineRepro>,
     /// The first violation of a run, or that of a finding on processes.
-    pub(crate) violation: Option<Violation>,
+    pub(crate) violation: Option<Finding>,
     /// For processes, the fingerprint, the images, the project and the rate of the run.
     pub(crate) header: Option<ReproHeader>,
     /// Whether the source is a directory without a run of processes.
@@ -97,14 +86,14 @@ pub(crate) struct Gathered {
 /// Reads a repro file, or the directory of a run, a hunt, a shard or a merge.
 pub(crate) fn gather(engine: &Engine, from: &Path) -> Result<Gathered, Failure> {
     if from.is_file() {
-        return match ReproHeader::read(from) {
+        return match ReproHeader::read(from)? {
             Some(header) => process_finding(engine, from, header),
             None => machine_finding(engine, from),
         };
     }
     let directory = open_directory(from)?;
     let repros = repro_files(&directory)?;
-    if let Some((first, path)) = repros.iter().find(|(_, path)| ReproHeader::read(path).is_some()) {
+    if let Some((first, path)) = repros.iter().find(|(_, path)| matches!(ReproHeader::read(path), Ok(Some(_)))) {
         // Each finding on processes has a scenario and a run of its own.
         let others: Vec<&str> = repros.keys().filter(|name| *name != first).map(String::as_str).collect();
         if !others.is_empty() {
@@ -157,14 +146,10 @@ fn machine_finding(engine: &Engine, file: &Path) -> Result<Gathered, Failure> {
 /// The failing run of a finding on processes. A shard, a merge or a copied repro has no run, and yields the scenario.
 fn process_finding(engine: &Engine, file: &Path, mut header: ReproHeader) -> Result<Gathered, Failure> {
     let unexplained = || {
-        let summary = format!("the {} checker found a violation", header.checker);
-        Violation {
-            property: header.checker.clone(),
-            signature: header.signature.clone(),
-            explanation: vec![summary.clone()],
-            excerpt: Vec::new(),
-            summary,
-        }
+        let summary = format!("the {} checker found a violation", header.finding.property);
+        let mut finding = Finding::new(&header.anomaly(), 0, Class::Bug, summary.clone());
+        finding.explanation.push(summary);
+        finding
     };
     if let Some(original) = original_of(file, &header) {
         return process_finding(engine, &original, header);
@@ -172,11 +157,12 @@ fn process_finding(engine: &Engine, file: &Path, mut header: ReproHeader) -> Res
     if let Some(run) = header.stored_run(file) {
         // The run may have several violations, and its results lack those of liveness.
         let mut gathered = whole_directory(engine, &run, BTreeMap::new())?;
-        let reported = gathered.violation.take().filter(|violation| violation.property == header.checker);
+        let reported =
+            gathered.violation.take().filter(|violation| violation.property.name() == header.finding.property);
         gathered.violation = Some(summarized(file).or(reported).unwrap_or_else(unexplained));
         if let Some(of_run) = &mut gathered.header {
             of_run.reproduction = header.reproduction.or(of_run.reproduction.take());
-            of_run.signature = header.signature;
+            of_run.finding.signature = header.finding.signature;
         }
         return Ok(gathered);
     }
@@ -184,9 +170,9 @@ fn process_finding(engine: &Engine, file: &Path, mut header: ReproHeader) -> Res
     let text = String::from_utf8_lossy(&files::read(file)?).into_owned();
     let scenario = Scenario::parse_stored(&text, &file.display().to_string(), &engine.definitions());
     let scenario = scenario.map_err(|error| Failure::Usage(error.to_string()))?;
-    let mut project = header.project();
+    let mut project = header.project.clone();
     let (scenario, checkout) = localize(engine, scenario, &mut project, &project::default_starts(file))?;
-    header.envelope.source = project.map(|project| (project.root, project.file));
+    header.project = project;
     let parts = vec![Part { name: "scenario.yaml".into(), from: PartSource::Text(scenario.to_yaml()) }];
     let (violation, header) = (Some(violation), Some(header));
     Ok(Gathered { scenario, parts, repro: None, violation, header, simulated: false, run: None, checkout })
@@ -208,16 +194,17 @@ fn original_of(copy: &Path, header: &ReproHeader) -> Option<PathBuf> {
 }
 
 /// The description of a repro in the summary or the hunt's results next to it, if there is one.
-fn summarized(repro: &Path) -> Option<Violation> {
+fn summarized(repro: &Path) -> Option<Finding> {
     let summary =
         [SUMMARY, "hunt.json"].map(|name| repro.with_file_name(name)).into_iter().find(|file| file.is_file())?;
-    let summary: serde_json::Value =
+    let mut summary: serde_json::Value =
         serde_json::from_reader(BufReader::new(File::open(summary).ok()?).take(MAX_LOG_BYTES)).ok()?;
+    migration::hunts::upgrade_results(&mut summary);
     let is_of_repro = |row: &&serde_json::Value| {
         row["repro"].as_str().and_then(|path| Path::new(path).file_name()) == repro.file_name()
     };
     let findings = summary.get("hunt").unwrap_or(&summary)["findings"].as_array()?;
-    let mut violation = Violation::deserialize(findings.iter().find(is_of_repro)?).ok()?;
+    let mut violation = Finding::deserialize(findings.iter().find(is_of_repro)?).ok()?;
     if violation.explanation.is_empty() {
         violation.explanation.push(violation.summary.clone());
     }
@@ -260,7 +247,10 @@ fn whole_directory(
         // Simulate the run again to produce a repro that replays exactly on other machines.
         repro = repro_from_simulation(engine, directory)?;
         parts.extend(
-            repro.iter().map(|repro| Part { name: "run.repro.yaml".into(), from: PartSource::Text(repro.to_yaml()) }),
+            repro.iter().map(|repro| Part {
+                name: "run.repro.yaml".into(),
+                from: PartSource::Text(repro.to_repro().to_string()),
+            }),
         );
     }
     if let Some(record) = program_sim::record(directory) {
@@ -292,12 +282,12 @@ fn whole_directory(
     let signature =
         decision.as_ref().and_then(|decision| decision.violations.first()).map(|first| first.signature.clone());
     let mut reports = decision.into_iter().flat_map(|decision| decision.results.reports);
-    let violation = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| Violation {
-        property: report.checker.into(),
-        signature: signature.unwrap_or_default(),
-        summary: report.summary,
-        explanation: report.explanation,
-        excerpt: opening(directory),
+    let violation = reports.find(|report| report.verdict == Verdict::Invalid).map(|report| {
+        let anomaly = Anomaly { checker: report.checker.into(), signature: signature.unwrap_or_default() };
+        let mut finding = Finding::new(&anomaly, 0, report.class.unwrap_or(Class::Bug), report.summary);
+        finding.explanation = report.explanation;
+        finding.excerpt = opening(directory);
+        finding
     });
     let simulated = directory.is_simulated() && engine.target_of(&scenario)?.machines().is_some();
     let header = (repro.is_none() && !simulated).then(|| {
@@ -335,8 +325,8 @@ fn stored_history(repro: &Path) -> Option<PathBuf> {
     history.symlink_metadata().is_ok_and(|found| found.is_file()).then_some(history)
 }
 
-fn read_repro(engine: &Engine, path: &Path) -> Result<Repro, Failure> {
-    let repro = Repro::parse(&files::read(path)?, &path.display().to_string(), &engine.definitions());
+fn read_repro(engine: &Engine, path: &Path) -> Result<MachineRepro, Failure> {
+    let repro = MachineRepro::parse(&files::read(path)?, &path.display().to_string(), &engine.definitions());
     let repro = repro.map_err(|error| Failure::Usage(error.to_string()))?;
     assemble::require_simulatable(engine, &repro.case.scenario)?;
     if let Some(mismatch) = trace::repro_mismatch(&repro, &simulator(engine).simulate(&repro.case)) {
@@ -346,7 +336,7 @@ fn read_repro(engine: &Engine, path: &Path) -> Result<Repro, Failure> {
 }
 
 /// A repro of a simulated run. `None` if the run has no violation, or if this version simulates a different run.
-fn repro_from_simulation(engine: &Engine, directory: &RunDir) -> Result<Option<Repro>, Failure> {
+fn repro_from_simulation(engine: &Engine, directory: &RunDir) -> Result<Option<MachineRepro>, Failure> {
     let history = match check::history(directory) {
         Ok(stored) => stored.events,
         Err(failure) => {
@@ -364,7 +354,9 @@ fn repro_from_simulation(engine: &Engine, directory: &RunDir) -> Result<Option<R
     let run = simulator.simulate(&case);
     let checkers = simulator.checkers(&case.scenario);
     let first = check_run(&run, &checkers, &budget_of(&case.scenario)).violations.into_iter().next();
-    Ok(first.map(|violation| Repro {
+    Ok(first.map(|violation| MachineRepro {
+        signature: String::new(),
+        rate: None,
         version: program::version(),
         property: violation.property,
         summary: violation.summary,

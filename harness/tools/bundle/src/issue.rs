@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use duress_engine::simulation::{simulator, trace};
 use duress_engine::{Engine, program, scenario};
-use duress_hunt::{Repro, budget_of, check_run, counterexample};
+use duress_hunt::Finding;
+use duress_hunt::{MachineRepro, budget_of, check_run, counterexample};
 use duress_invariants::observed::{INVARIANTS, rules};
 use duress_report::text::{markdown, shell_path, shell_word};
 use duress_scenario::Scenario;
@@ -14,7 +15,7 @@ use duress_secrets::Mask;
 use duress_secrets::PortableScenario;
 use serde_yaml::Value;
 
-use crate::collect::{Part, Violation};
+use crate::collect::Part;
 use crate::layout::{Layout, SYSTEM_FOLDER};
 use crate::open::MANIFEST;
 
@@ -40,9 +41,9 @@ const CONTENTS: [(&str, &str); 11] = [
 pub(crate) struct Issue<'a> {
     pub(crate) engine: &'a Engine,
     pub(crate) scenario: &'a Scenario,
-    pub(crate) repro: Option<&'a Repro>,
+    pub(crate) repro: Option<&'a MachineRepro>,
     /// The violation of a run or of a finding on processes.
-    pub(crate) violation: Option<&'a Violation>,
+    pub(crate) violation: Option<&'a Finding>,
     pub(crate) parts: &'a [Part],
     pub(crate) portable: Option<&'a PortableScenario>,
     pub(crate) layout: Option<&'a Layout>,
@@ -73,7 +74,8 @@ impl Issue<'_> {
         let _ = writeln!(text, "Scenario {}.\n", self.inline(&run));
         self.block(&mut text, &details);
 
-        let property = repro.map(|repro| repro.property.name()).or(violation.map(|violation| &*violation.property));
+        let property =
+            repro.map(|repro| repro.property.name()).or(violation.map(|violation| violation.property.name()));
         let _ = writeln!(text, "## Expected behavior\n\n{}\n", self.expectation(property.unwrap_or_default()));
         let facts = scenario.target.facts();
         for (label, claim) in [("Guarantees", &facts.promises), ("Assumptions", &facts.assumes)] {
@@ -231,7 +233,7 @@ impl Issue<'_> {
     }
 
     /// Appends the steps of a finding and the checker's explanation.
-    fn counterexample(&self, text: &mut String, repro: &Repro) {
+    fn counterexample(&self, text: &mut String, repro: &MachineRepro) {
         let mut simulator = simulator(self.engine);
         let run = simulator.simulate(&repro.case);
         if let Some(mismatch) = trace::repro_mismatch(repro, &run) {

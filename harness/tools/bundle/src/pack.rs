@@ -192,11 +192,11 @@ fn records(header: &ReproHeader) -> Vec<Part> {
 /// The fields of the manifest for a run of processes with the scenario `yaml`.
 fn manifest_fields(header: &ReproHeader, yaml: &str, mask: &Mask) -> serde_json::Map<String, serde_json::Value> {
     let mut fields = serde_json::Map::new();
-    if let Some(project) = header.project().and_then(|project| BundledProject::new(&project, yaml)) {
+    if let Some(project) = header.project.clone().and_then(|project| BundledProject::new(&project, yaml)) {
         fields.insert(PROJECT.into(), json!(project));
     }
-    if !header.signature.is_empty() {
-        fields.insert(SIGNATURE.into(), json!(mask.identifier(&header.signature)));
+    if !header.finding.signature.is_empty() {
+        fields.insert(SIGNATURE.into(), json!(mask.identifier(&header.finding.signature)));
     }
     if header.simulation.is_none() {
         let ends_name = |c: char| !c.is_ascii_alphanumeric() && c != '_';

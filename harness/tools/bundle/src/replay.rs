@@ -4,7 +4,7 @@ use std::path::Path;
 
 use duress_engine::replay::{ReplayPlan, ReplayPlanner, ReproHeader, ReproSource, Reproduction, stored_simulation};
 use duress_engine::{Failure, project};
-use duress_hunt::{Anomaly, Property, Repro};
+use duress_hunt::{Anomaly, MachineRepro, Property};
 
 use crate::open::{Archive, BundleContent, SIGNATURE, is_bundle, open};
 use crate::restore::{Recipient, confine_machine_checkers, restore};
@@ -23,7 +23,7 @@ pub(crate) fn plan_bundle(
     path: &Path,
     recipient: &Recipient<'_>,
 ) -> Result<ReplayPlan, Failure> {
-    let machines = |mut repro: Repro, source: ReproSource| {
+    let machines = |mut repro: MachineRepro, source: ReproSource| {
         confine_machine_checkers(&mut repro.case.scenario, &Archive::open(path)?, recipient);
         planner.machines(repro, source)
     };

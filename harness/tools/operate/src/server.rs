@@ -131,7 +131,7 @@ impl ControlServer {
         Ok(match request {
             ClusterRequest::Status => {
                 let status = self.command(ControlRequest::Status).await?;
-                json!({ "look": status, "violated": self.violated.load(Ordering::Relaxed) })
+                json!({ "status": status, "violated": self.violated.load(Ordering::Relaxed) })
             }
             ClusterRequest::Availability => json!(self.command(ControlRequest::Availability).await?),
             ClusterRequest::TimeoutScale => json!(self.command(ControlRequest::TimeoutScale).await?),

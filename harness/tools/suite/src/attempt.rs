@@ -19,7 +19,7 @@ use duress_engine::replay::{Provenance, ReproHeader};
 use duress_engine::scenario::duration;
 use duress_engine::simulation::SimulatedRun;
 use duress_engine::{Engine, Failure, Frontend, Interrupt, Interruption, RunDir, RunResults, assemble, program};
-use duress_hunt::{Anomaly, FailedCheck, HuntProgress, is_known, remove_known};
+use duress_hunt::{FailedCheck, HuntProgress, is_known, remove_known};
 use duress_report::text::shell_path;
 use duress_scenario::Scenario;
 
@@ -156,7 +156,7 @@ fn run_processes(
     let (rerun, checkout) = (entry.run_command(scenario), entry.project());
     let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
     checkout.iter().try_for_each(|checkout| checkout.write(&directory))?;
-    let header = ReproHeader::read(&entry.scenario);
+    let header = ReproHeader::read(&entry.scenario)?;
     let recorded = header.as_ref().and_then(|header| header.simulation.as_ref());
     let provenance = Provenance {
         checkout,
@@ -173,7 +173,7 @@ fn run_processes(
     // One run of a repro says little about a build other than the recorded one.
     let header = header.filter(|_| outcome.verdict != Verdict::Invalid && !checked.interrupted);
     let Some(header) = header else { return Ok(outcome) };
-    let anomaly = Anomaly { checker: header.checker.clone(), signature: header.signature.clone() };
+    let anomaly = header.anomaly();
     if is_known(&duress_engine::check::known_findings(scenario), &anomaly) {
         return Ok(outcome);
     }
@@ -218,20 +218,20 @@ fn hunt(
     let known = totals.known.lines().filter(|_| totals.known.has_occurred());
     let summary = known.fold(summary, |summary, line| format!("{summary}; known finding {line}"));
     let summary = totals.excused_sentences().fold(summary, |summary, sentence| format!("{summary}; {sentence}"));
-    let properties = totals.findings.iter().map(|finding| &finding.property);
+    let properties = totals.findings.iter().map(|finding| finding.property.name());
     let consequences = totals.findings.iter().flat_map(|finding| &finding.consequences);
     Ok(Outcome {
         verdict: conclusion.verdict,
         class: conclusion.class,
         summary,
-        violated: distinct(properties.chain(consequences.map(|one| &one.property))),
+        violated: distinct(properties.chain(consequences.map(|one| one.property.as_str()))),
         counterexample: first
             .map(|finding| [&finding.excerpt[..], &finding.counterexample].concat())
             .unwrap_or_default(),
         source: first.and_then(|finding| source_line(&finding.stack)),
-        rerun: first.map_or_else(|| rerun_command(&hunt), |finding| hunt.replay_command(finding)),
+        rerun: first.map_or_else(|| rerun_command(&hunt), |finding| finding.replay.clone()),
         report: hunt.directory.as_ref().and_then(html::stored_report),
-        repro: first.map(|finding| finding.repro.clone()),
+        repro: first.map(|finding| finding.repro.to_string()),
         nondeterministic_seed: hunt.totals().nondeterministic_seed,
     })
 }
@@ -245,17 +245,17 @@ impl Outcome {
             let class = (verdict == Verdict::Unknown).then_some(Class::Inconclusive);
             return Outcome { verdict, class, summary, counterexample: report.details, ..self };
         };
-        let file = first.local.path.as_ref().unwrap_or(&entry.scenario);
+        let file = first.path.as_ref().unwrap_or(&entry.scenario);
         Outcome {
             verdict,
             class: Some(first.class),
             summary: first.summary.clone(),
-            violated: distinct(report.violations.iter().map(|violation| &violation.property)),
+            violated: distinct(report.violations.iter().map(|violation| violation.property.name())),
             counterexample: [&first.excerpt[..], &first.counterexample].concat(),
             source: source_line(&first.stack),
             rerun: format!("{} replay {} --allow-programs", program::name(), shell_path(file)),
             report: None,
-            repro: Some(first.repro.clone()),
+            repro: Some(first.repro.to_string()),
             nondeterministic_seed: None,
         }
     }
@@ -284,7 +284,7 @@ impl Outcome {
             verdict,
             class,
             summary,
-            violated: distinct(failed.iter().flat_map(FailedCheck::incident).map(|check| &check.checker)),
+            violated: distinct(failed.iter().flat_map(FailedCheck::incident).map(|check| check.checker.as_str())),
             counterexample: [checked.opening(), &counterexample::steps(checked)].concat(),
             source: checked.explanation().and_then(|explanation| source_line(&explanation.stack)),
             rerun,
@@ -296,7 +296,7 @@ impl Outcome {
 }
 
 /// Each name once, in order.
-fn distinct<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
+fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    names.filter(|name| seen.insert(*name)).cloned().collect()
+    names.filter(|name| seen.insert(*name)).map(String::from).collect()
 }

@@ -72,10 +72,8 @@ pub struct TestedCommit {
     /// The commit's subject line.
     pub subject: String,
     /// The suite's result at this commit.
-    #[serde(rename = "came")]
     pub result: CommitResult,
     /// The reason for that result.
-    #[serde(rename = "words")]
     pub reason: String,
 }
 

@@ -30,7 +30,6 @@ pub struct EntryResult {
     /// The failure class, if the expectation was not met.
     pub class: Option<Class>,
     /// A one-sentence summary.
-    #[serde(rename = "words")]
     pub summary: String,
     /// The number of attempts. Only infrastructure failures are retried.
     pub tries: u32,
@@ -39,16 +38,13 @@ pub struct EntryResult {
     /// The seed of the run or hunt.
     pub seed: Option<u64>,
     /// The checkers that found a violation.
-    #[serde(rename = "broken")]
     pub violated: Vec<String>,
     /// The counterexample, one step per line. For processes, the lines that explain it come first.
-    #[serde(rename = "story")]
     pub counterexample: Vec<String>,
     /// The file of the checkout and the line at which the program crashed, hung or was struck by the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<(String, usize)>,
     /// The command that repeats the run.
-    #[serde(rename = "again")]
     pub rerun: String,
     /// The path of the run's HTML report.
     pub report: Option<PathBuf>,

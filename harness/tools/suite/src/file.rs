@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use duress_core::migration;
 use duress_deploy_api::Backend;
 use duress_engine::fingerprint::Inputs;
 use duress_engine::project::{self, Project};
@@ -123,12 +124,11 @@ impl Entry {
     /// Reads the entry's file. A repro gets the programs and the target of its checkout.
     fn read_scenario(&self, engine: &Engine, options: &Options) -> Result<Scenario, Failure> {
         let (file, starts) = (&self.scenario, self.checkout_starts());
-        let Some(header) = ReproHeader::read(file) else {
+        let Some(header) = ReproHeader::read(file)? else {
             return scenario::resolve_from(engine, file, options, &starts);
         };
         let text = String::from_utf8_lossy(&files::read(file)?).into_owned();
-        ReproHeader::require_intact(&text, &file.display().to_string())?;
-        if let Some(recorded) = header.project() {
+        if let Some(recorded) = header.project.clone() {
             recorded.require_own_programs(&text, &starts)?;
         }
         let origin = header.reproduction.and_then(|reproduction| reproduction.target);
@@ -208,11 +208,9 @@ struct RawEntry {
     name: Option<String>,
     #[serde(default)]
     expect: Value,
-    #[serde(alias = "world")]
     backend: Option<String>,
     hunt: Option<String>,
     seed: Option<u64>,
-    #[serde(alias = "time")]
     duration: Option<String>,
     #[serde(default)]
     set: BTreeMap<String, Value>,
@@ -220,11 +218,33 @@ struct RawEntry {
     known_findings: Vec<RawKnownFinding>,
 }
 
+/// Parses a suite. One with old keys is rewritten first, so its errors may name other lines.
+fn parse(bytes: &[u8]) -> serde_yaml::Result<RawSuite> {
+    let mut document: Value = duress_yaml::from_slice(bytes)?;
+    let mut has_old_keys = false;
+    let entries = document.get_mut("runs").and_then(Value::as_sequence_mut).into_iter().flatten();
+    for entry in entries.filter_map(Value::as_mapping_mut) {
+        for (current, old) in migration::scenario::SUITE_ENTRY {
+            if !entry.contains_key(current)
+                && let Some(value) = entry.remove(old)
+            {
+                entry.insert((*current).into(), value);
+                has_old_keys = true;
+            }
+        }
+    }
+    if has_old_keys {
+        duress_yaml::from_str(&serde_yaml::to_string(&document)?)
+    } else {
+        duress_yaml::from_slice(bytes)
+    }
+}
+
 /// Reads a suite. Scenario paths are relative to the suite's folder.
 pub fn read(file: &Path) -> Result<Suite, Failure> {
     let bytes = files::read(file)?;
     let invalid = |message: String| Failure::Usage(format!("{}: {message}", file.display()));
-    let raw: RawSuite = duress_yaml::from_slice(&bytes).map_err(|e| invalid(e.to_string()))?;
+    let raw = parse(&bytes).map_err(|e| invalid(e.to_string()))?;
     if raw.runs.is_empty() || raw.runs.len() > MAX_ENTRIES {
         return Err(invalid(format!("`runs` must have from 1 to {MAX_ENTRIES} entries")));
     }

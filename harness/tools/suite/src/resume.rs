@@ -8,8 +8,11 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use duress_checker_api::Verdict;
+use duress_core::migration::hunts::upgrade_suite_entry;
 use duress_engine::Failure;
+use duress_engine::files::parse_upgraded;
 use duress_engine::fingerprint::UsedFiles;
+use duress_engine::versioned::Versioned;
 use duress_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +48,7 @@ impl Journal {
     }
 
     pub(crate) fn append(&self, done: &EntryResult, fingerprint: Option<&str>) -> io::Result<()> {
-        let line = serde_json::to_string(&Record::new(done.clone(), fingerprint.map(String::from)))?;
+        let line = serde_json::to_string(&Versioned::new(Record::new(done.clone(), fingerprint.map(String::from))))?;
         self.0.lock().unwrap_or_else(PoisonError::into_inner).write_all((line + "\n").as_bytes())
     }
 }
@@ -66,7 +69,9 @@ impl PreviousResults {
         let unreadable =
             |e| Failure::Usage(format!("cannot read {}: {e}; omit --resume to start again", path.display()));
         let bytes = bytes.map_err(unreadable)?;
-        let records = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Record>(line).ok());
+        let records = bytes
+            .split(|byte| *byte == b'\n')
+            .filter_map(|line| parse_upgraded::<Record>(line, upgrade_suite_entry).ok());
         let definite = records.filter(|record| record.done.verdict != Verdict::Unknown);
         Ok(PreviousResults(definite.map(|record| (record.done.name.clone(), record)).collect()))
     }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use duress_checker_api::{Tally, Verdict, combine, text};
 use duress_core::plugin::Rule;
-use duress_engine::hunt::Finding;
 use duress_engine::{Failure, model_check};
 use duress_hunt::{Totals, statistics};
 use duress_scenario::Scenario;
@@ -124,6 +123,6 @@ fn trial_reason(safety: SafetyVerdict, trials: &[Trial], is_real: bool) -> Optio
         }
         SafetyVerdict::Unknown => trials.iter().find_map(|trial| trial.doubt.clone()),
         _ if is_real => (failed > 0).then(|| format!("{failed} of {real_runs} had a violation.")),
-        _ => trials.iter().flat_map(|trial| &trial.findings).next().map(Finding::summary),
+        _ => trials.iter().flat_map(|trial| &trial.findings).next().map(|finding| finding.summary.clone()),
     }
 }

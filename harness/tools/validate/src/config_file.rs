@@ -240,7 +240,7 @@ impl<'a> ConfigAssessment<'a> {
             |setting: &Setting| SettingRow { setting: setting.name.to_string(), place: setting.location.to_string() };
         ValidateOutput {
             verdict: self.verdict,
-            came: safety_name(self.verdict).into(),
+            safety: safety_name(self.verdict).into(),
             summary: self.summary().to_string(),
             report: None,
             details: ValidateDetails {

@@ -68,7 +68,7 @@ impl Cell {
         match &self.result {
             Err(reason) => reason.clone(),
             Ok((trial, _)) => match (trial.findings.first(), trial.worst_run()) {
-                (Some(found), _) => found.summary(),
+                (Some(found), _) => found.summary.clone(),
                 (_, Some(run)) if trial.safety() != SafetyVerdict::Safe => run.summary(),
                 _ => trial.doubt.clone().unwrap_or_else(|| statistics::describe(0, trial.totals.clean())),
             },

@@ -1,6 +1,6 @@
 //! The results of a validation, as `--json` prints them and `validate.json` stores them.
 //!
-//! Field names are a released interface, and `docs/schema/output.json` is generated from the doc comments.
+//! `docs/schema/output.json` is generated from the doc comments.
 
 pub mod config_file;
 mod convert;
@@ -9,7 +9,7 @@ mod store;
 use std::collections::BTreeMap;
 
 use duress_checker_api::Verdict;
-use duress_engine::hunt::output::FindingRow;
+use duress_hunt::Finding;
 use serde::Serialize;
 
 use self::config_file::{GuaranteeRow, OverrideRow, PatchRow, SettingRow, TestedRow};
@@ -21,7 +21,7 @@ pub struct ValidateOutput {
     pub verdict: Verdict,
     /// `safe`, `unknown`, `unavailable` or `unsafe`.
     #[cfg_attr(feature = "schemars", schemars(extend("enum" = ["safe", "unknown", "unavailable", "unsafe"])))]
-    pub came: String,
+    pub safety: String,
     pub summary: String,
     /// The HTML report.
     pub report: Option<String>,
@@ -49,11 +49,12 @@ pub struct ValidateDetails {
     /// The setting that `--minimize` varies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The safe value next to `broken`.
+    /// The safe value next to `unsafe`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub safe: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub broken: Option<Option<String>>,
+    #[serde(rename = "unsafe")]
+    pub unsafe_value: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tried: Option<Vec<BoundaryRow>>,
     /// The product that reads the configuration file.
@@ -159,8 +160,8 @@ pub struct TrialRow {
     pub runs: u64,
     /// `safe`, `unknown`, `unavailable` or `unsafe`.
     #[cfg_attr(feature = "schemars", schemars(extend("enum" = ["safe", "unknown", "unavailable", "unsafe"])))]
-    pub came: String,
-    pub promises: Vec<PropertyRow>,
+    pub safety: String,
+    pub guarantees: Vec<PropertyRow>,
     /// The reason why the hunt has no verdict, with the unmet obligation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
@@ -179,10 +180,10 @@ pub struct TrialRow {
 pub struct PropertyRow {
     pub name: String,
     /// Whether the guarantee held, or null if unknown.
-    pub kept: Option<bool>,
+    pub held: Option<bool>,
     /// A summary.
-    pub words: String,
-    pub finding: Option<FindingRow>,
+    pub summary: String,
+    pub finding: Option<Finding>,
 }
 
 /// The result for one service level.
@@ -192,9 +193,9 @@ pub struct PropertyRow {
 pub struct LevelRow {
     pub level: String,
     /// Whether the level was met, or null if unknown.
-    pub kept: Option<bool>,
+    pub met: Option<bool>,
     /// A summary.
-    pub words: String,
+    pub summary: String,
 }
 
 /// One combination of settings.
@@ -205,9 +206,9 @@ pub struct CellRow {
     pub settings: BTreeMap<String, String>,
     /// `safe`, `unknown`, `unavailable`, `unsafe`, or `-` if the combination was refused.
     #[cfg_attr(feature = "schemars", schemars(extend("enum" = ["safe", "unknown", "unavailable", "unsafe", "-"])))]
-    pub came: String,
+    pub safety: String,
     /// A summary.
-    pub words: String,
+    pub summary: String,
     pub costs: Option<CostRow>,
     pub trial: Option<TrialRow>,
 }

@@ -6,7 +6,6 @@ use duress_artifacts::ci::{relative_path, target_line};
 use duress_artifacts::html::{self, guarantees, html_finding};
 use duress_checker_api::{Results, Verdict};
 use duress_core::plugin::Rule;
-use duress_engine::hunt::Finding;
 use duress_engine::{Engine, RunDir, program, scenario};
 use duress_report::ci::{CiCheck, CiRun, outcome_name};
 use duress_report::html::{HtmlReport, ListedRun};
@@ -141,7 +140,8 @@ impl ValidateOutput {
         let file = source.unwrap_or(&stored);
         let found = || trials.iter().flat_map(|trial| &trial.findings);
         let mut checks = found()
-            .flat_map(|one| CiCheck::from_results(&Results::from_reports(vec![one.report(None)])))
+            .filter_map(|finding| finding.shrunk())
+            .flat_map(|run| CiCheck::from_results(&Results::from_reports(vec![html::violation_report(run, None)])))
             .collect::<Vec<_>>();
         let failed_run =
             trials.iter().filter(|trial| trial.safety() == SafetyVerdict::Unsafe).find_map(Trial::worst_run);
@@ -157,8 +157,8 @@ impl ValidateOutput {
             seed: scenario.seed,
             summary: self.summary.clone(),
             checks,
-            counterexample: found().next().map(Finding::counterexample).unwrap_or_default(),
-            replay: found().next().map(|finding| finding.replay(&runner.engine)).or(rerun).unwrap_or_default(),
+            counterexample: found().next().map(|finding| finding.counterexample.clone()).unwrap_or_default(),
+            replay: found().next().map(|finding| finding.replay.clone()).or(rerun).unwrap_or_default(),
             attachments: Vec::from_iter(self.report.clone()),
             seconds: total(trials.iter().map(|trial| trial.totals.elapsed.as_secs_f64())),
         }

@@ -6,9 +6,10 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Report, Tally, Verdict, combine};
-use duress_engine::hunt::{Finding, Hunt, HuntOptions, HuntReport, HuntRequest, Search};
+use duress_engine::hunt::{Hunt, HuntOptions, HuntRequest, Search, write_findings};
 use duress_engine::simulation::simulator;
 use duress_engine::{Engine, Failure, RunDir, assemble};
+use duress_hunt::Finding;
 use duress_hunt::{HuntProgress, Property, Totals, statistics};
 use duress_scenario::Scenario;
 
@@ -145,11 +146,19 @@ impl TrialRunner {
         let hunt = Hunt::new(&self.engine, &strict, &request, &|_| {})?.run()?;
         let (claims, doubt, caveats) = (hunt.claims().collect(), hunt.totals().doubt(), hunt.totals().caveats());
         let is_interrupted = hunt.interrupted;
-        let HuntReport { stats: totals, mut findings, .. } = hunt.into();
+        let totals = hunt.totals().clone();
+        // A guarantee is violated once, whatever the number of its anomalies.
+        let mut findings = totals.findings.clone();
+        findings.sort_by(|one, other| one.property.cmp(&other.property));
+        findings.dedup_by(|later, first| {
+            let is_same = later.property == first.property;
+            first.runs += if is_same { later.runs } else { 0 };
+            is_same
+        });
         let folder = self.directory.path().join(name);
         std::fs::create_dir_all(&folder)
             .map_err(|e| Failure::infrastructure(&format!("cannot create {}", folder.display()), e))?;
-        findings.iter_mut().try_for_each(|finding| finding.store(&folder))?;
+        write_findings(&self.engine, &folder, &mut findings)?;
         // The others only measure obligations.
         let (own, applied) =
             (assemble::checkers(&self.engine, scenario, None), simulator(&self.engine).checkers(scenario));
@@ -249,7 +258,7 @@ impl Trial {
         let result_for = |name: String| {
             let found = self.findings.iter().find(|finding| finding.property.name() == name);
             let summary = match found {
-                Some(finding) => finding.summary(),
+                Some(finding) => finding.summary.clone(),
                 None if checked == 0 => "no run was conclusive".into(),
                 None => statistics::describe(0, checked),
             };

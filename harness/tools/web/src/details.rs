@@ -4,10 +4,16 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
-use duress_checker_api::{Results, Verdict, text};
+use duress_checker_api::{Class, Decision};
+use duress_checker_api::{Verdict, text};
 use duress_core::history::jsonl;
+use duress_core::migration;
 use duress_engine::check::failed_checks;
+use duress_engine::check::parse_results;
+use duress_engine::files::parse_upgraded;
 use duress_engine::{RunDir, versioned};
+use duress_hunt::Anomaly;
+use duress_hunt::Finding;
 use duress_report::html::ListedRun;
 use duress_report::terminal::decisive;
 use duress_report::text::total;
@@ -58,7 +64,7 @@ impl Details {
         });
         // The picture identifies a merged matrix, and one of version 0.2.
         let (is_matrix, is_shard) = (path.join("matrix.svg").exists(), run.has_scenario && path.join(SUMMARY).exists());
-        let is_boundary = crate::released::is_boundary_search(&details.summary);
+        let is_boundary = migration::hunts::is_boundary_search(&details.summary);
         Details { is_partial: details.is_partial || is_matrix || is_boundary || is_shard, ..details }
     }
 }
@@ -69,8 +75,9 @@ fn read(directory: &Path, name: &str) -> Option<String> {
 
 fn single_run(directory: &Path) -> Option<Details> {
     let text = read(directory, "results.json")?;
-    let results: Results = serde_json::from_str(&text).ok()?;
-    let violations = first_violation(&text, &results).into_iter().collect();
+    let decision = parse_results(text.as_bytes()).ok()?;
+    let violations = first_violation(&decision).into_iter().collect();
+    let results = decision.results;
     let stats = results.reports.iter().find(|report| report.checker == "stats");
     let summary = decisive(&results).or(stats).or(results.reports.first()).map(|report| report.summary.clone());
     let checks = results.reports.into_iter().map(|report| Check {
@@ -88,15 +95,14 @@ fn single_run(directory: &Path) -> Option<Details> {
     })
 }
 
-/// The violation under which a hunt would count a run. Early releases stored no signatures.
-fn first_violation(text: &str, results: &Results) -> Option<Finding> {
-    let failed = serde_json::from_str(text).map(|decision| failed_checks(&decision)).unwrap_or_default();
-    if let Some(check) = failed.into_iter().next() {
-        let anomaly = check.anomaly();
-        return Some(Finding { property: anomaly.checker, signature: anomaly.signature, summary: check.summary });
+/// The violation under which a hunt would count a run, or else the reason why it has no verdict.
+fn first_violation(decision: &Decision) -> Option<Finding> {
+    if let Some(check) = failed_checks(decision).into_iter().next() {
+        return Some(Finding::new(&check.anomaly(), 0, check.class, check.summary));
     }
-    let report = decisive(results)?;
-    Some(Finding { property: report.checker.to_string(), signature: String::new(), summary: report.summary.clone() })
+    let report = decisive(&decision.results)?;
+    let anomaly = Anomaly { checker: report.checker.to_string(), signature: String::new() };
+    Some(Finding::new(&anomaly, 0, report.class.unwrap_or(Class::Bug), report.summary.clone()))
 }
 
 /// The fields that `hunt.json` and `validate.json` share.
@@ -114,18 +120,9 @@ struct Search {
     real: serde_json::Value,
 }
 
-/// A violation, as a hunt stores it.
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Finding {
-    pub(crate) property: String,
-    #[serde(default)]
-    pub(crate) signature: String,
-    pub(crate) summary: String,
-}
-
 impl From<Finding> for Check {
     fn from(Finding { property, summary, .. }: Finding) -> Check {
-        Check { name: property, verdict: Verdict::Invalid, summary }
+        Check { name: property.into(), verdict: Verdict::Invalid, summary }
     }
 }
 
@@ -134,7 +131,7 @@ fn search(directory: &Path) -> Option<Details> {
     if let Err(summary) = versioned::require_known(text.as_bytes()) {
         return Some(Details { summary, is_partial: true, ..Details::default() });
     }
-    let search: Search = serde_json::from_str(&text).ok()?;
+    let search: Search = parse_upgraded(text.as_bytes(), migration::hunts::upgrade_results).ok()?;
     let first = search.findings.first().map(|finding| finding.summary.clone());
     Some(Details {
         summary: search.summary.or(first).or(search.statistics).unwrap_or_default(),
@@ -158,7 +155,8 @@ pub(crate) struct Summary {
 }
 
 fn merged(directory: &Path) -> Option<Details> {
-    let Summary { summary, hunt, entries, .. } = serde_json::from_str(&read(directory, SUMMARY)?).ok()?;
+    let Summary { summary, hunt, entries, .. } =
+        parse_upgraded(read(directory, SUMMARY)?.as_bytes(), migration::hunts::upgrade_results).ok()?;
     let (seconds, only_failures) = (hunt.as_ref().and_then(|hunt| hunt.elapsed_s), hunt.is_some());
     let violations = hunt.map(|hunt| hunt.findings).unwrap_or_default();
     let findings = violations.clone().into_iter().map(Check::from);
@@ -173,7 +171,6 @@ struct Entry {
     name: String,
     verdict: Verdict,
     outcome: String,
-    #[serde(rename = "words")]
     summary: String,
     seconds: f64,
 }
@@ -183,7 +180,7 @@ pub(crate) fn suite_entries(journal: &str) -> Vec<ListedRun> {
     journal
         .lines()
         // A crash can cut off the last line.
-        .filter_map(|line| serde_json::from_str(line).ok())
+        .filter_map(|line| parse_upgraded(line.as_bytes(), migration::hunts::upgrade_suite_entry).ok())
         .map(|Entry { name, verdict, outcome, summary, seconds }| ListedRun {
             name,
             verdict,

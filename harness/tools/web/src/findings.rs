@@ -16,7 +16,7 @@ const MAX_LINKS: usize = 20;
 /// The scenario's name, the checker and the signature.
 type Key = (String, String, String);
 
-struct Finding<'a> {
+struct Occurrences<'a> {
     /// That of the newest run.
     summary: String,
     /// The newest first. Invariant: not empty.
@@ -24,15 +24,15 @@ struct Finding<'a> {
 }
 
 /// The findings of runs that are sorted from the newest, in the same order.
-fn group<'a>(store: &RunStore, runs: &[&'a StoredRun]) -> Vec<(Key, Finding<'a>)> {
+fn group<'a>(store: &RunStore, runs: &[&'a StoredRun]) -> Vec<(Key, Occurrences<'a>)> {
     let details: Vec<Details> = runs.par_iter().map(|run| Details::read(store, run)).collect();
-    let (mut findings, mut positions) = (Vec::<(Key, Finding<'_>)>::new(), BTreeMap::new());
+    let (mut findings, mut positions) = (Vec::<(Key, Occurrences<'_>)>::new(), BTreeMap::new());
     for (run, details) in runs.iter().zip(details) {
         for violation in details.violations {
-            let key = (run.name.clone(), violation.property, violation.signature);
+            let key = (run.name.clone(), violation.property.into(), violation.signature);
             let position = *positions.entry(key.clone()).or_insert(findings.len());
             if position == findings.len() {
-                findings.push((key, Finding { summary: violation.summary, runs: Vec::new() }));
+                findings.push((key, Occurrences { summary: violation.summary, runs: Vec::new() }));
             }
             findings[position].1.runs.push(run);
         }
@@ -57,7 +57,7 @@ pub(crate) fn table(store: &RunStore, runs: &[StoredRun]) -> Markup {
     }
 }
 
-fn row((scenario, checker, signature): &Key, Finding { summary, runs }: &Finding<'_>) -> Markup {
+fn row((scenario, checker, signature): &Key, Occurrences { summary, runs }: &Occurrences<'_>) -> Markup {
     let link = |run: &StoredRun| html! { a href=(run.report_url()) { (run.start_time()) } };
     html! {
         tr {

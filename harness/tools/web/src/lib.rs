@@ -11,7 +11,6 @@ mod details;
 mod findings;
 mod live;
 mod pages;
-mod released;
 mod report;
 mod retention;
 mod server;

@@ -6,8 +6,11 @@ use std::path::Path;
 
 use duress_artifacts::html;
 use duress_checker_api::{Tally, Verdict, combine, text};
+use duress_core::migration::hunts::upgrade_results;
+use duress_engine::files::parse_upgraded;
 use duress_engine::{Engine, Failure, RunDir, program, scenario};
-use duress_report::html::{Finding, HtmlReport};
+use duress_hunt::Finding;
+use duress_report::html::{FindingSection, HtmlReport};
 use duress_report::text::shell_path;
 use serde::Deserialize;
 
@@ -60,17 +63,7 @@ struct Hunt {
     #[serde(default)]
     statistics: String,
     summary: Option<String>,
-    findings: Vec<HuntFinding>,
-}
-
-#[derive(Deserialize)]
-struct HuntFinding {
-    property: String,
-    summary: String,
-    #[serde(rename = "story")]
-    counterexample: Vec<String>,
-    #[serde(default)]
-    excerpt: Vec<String>,
+    findings: Vec<Finding>,
 }
 
 fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, Failure> {
@@ -78,17 +71,24 @@ fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, F
     let text = read(results)?;
     duress_engine::versioned::require_known(text.as_bytes())
         .map_err(|problem| Failure::Usage(format!("{}: {problem}", results.display())))?;
-    let hunt: Hunt = serde_json::from_str(&text).map_err(|error| unreadable(results, &error))?;
+    let hunt: Hunt = parse_upgraded(text.as_bytes(), upgrade_results).map_err(|error| unreadable(results, &error))?;
     let verdict = match (hunt.findings.first(), hunt.verdict) {
         (Some(first), _) => format!("INVALID: {}", first.summary),
         (None, Verdict::Valid) => "VALID: no violation found.".into(),
         (None, _) => "UNKNOWN: the hunt has no verdict.".into(),
     };
-    let finding = |HuntFinding { property, summary, counterexample, excerpt }| {
+    let finding = |Finding { property, summary, counterexample, excerpt, .. }| {
         let repro = directory.path().join(format!("{property}.repro.yaml"));
         let replay =
             if repro.is_file() { format!("{} replay {}", program::name(), shell_path(&repro)) } else { String::new() };
-        Finding { property, summary, counterexample, excerpt, replay, ..Finding::default() }
+        FindingSection {
+            property: property.into(),
+            summary,
+            counterexample,
+            excerpt,
+            replay,
+            ..FindingSection::default()
+        }
     };
     let page = HtmlReport {
         name: &scenario.name,
@@ -104,7 +104,7 @@ fn hunt(engine: &Engine, directory: &RunDir, results: &Path) -> Result<String, F
 
 fn merged(name: &str, file: &Path) -> Result<String, Failure> {
     let Summary { verdict, headline, summary, .. } =
-        serde_json::from_str(&read(file)?).map_err(|error| unreadable(file, &error))?;
+        parse_upgraded(read(file)?.as_bytes(), upgrade_results).map_err(|error| unreadable(file, &error))?;
     Ok(HtmlReport { name, verdict: headline, outcome: Some(verdict), subject: summary, ..HtmlReport::default() }.html())
 }
 

@@ -54,7 +54,7 @@ fn broadcast_reads_during_the_run_and_counts_messages_per_operation() {
     let test = Test::run("flood", options);
     test.expect("valid", &["set-full", "set-replicas", "maelstrom-protocol", "availability"]);
     let [adds, reads] = ["add_ok", "read_ok"].map(|name| test.metric("stats", name));
-    let invoked = test.metric("availability", "coverage.operations_counted.total");
+    let invoked = test.report("availability")["coverage"][0]["total"].as_f64().unwrap();
     assert!(reads > adds / 3.0, "{reads} reads, {adds} adds");
     assert_eq!((test.metric("stats", "messages_per_operation") * invoked).round(), 4.0 * adds);
     assert!(test.metric("set-full", "stable_p95_ms") <= test.metric("set-full", "stable_max_ms"));

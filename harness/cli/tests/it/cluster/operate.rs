@@ -19,7 +19,7 @@ use crate::support::{
 
 /// The `look` object of `duress status`.
 fn status(operator: &Workspace) -> Value {
-    operator.json("status", 0)["look"].take()
+    operator.json("status", 0)["status"].take()
 }
 
 #[requires("userns")]
@@ -38,7 +38,7 @@ fn a_drill_becomes_a_scenario() {
     assert_eq!(cut["faults"][0]["proven"], true, "{cut}");
     let look = status(&operator);
     assert_eq!(
-        (&look["nodes"][0]["harmed_from"][1], &look["faults"][0]["number"]),
+        (&look["nodes"][0]["faulty_from"][1], &look["faults"][0]["number"]),
         (&"n3".into(), &1.into()),
         "{look}"
     );

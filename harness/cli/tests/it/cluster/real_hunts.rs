@@ -26,18 +26,25 @@ fn a_loss_is_found_then_shrunk_after_resuming_and_replayed() {
     workspace.write("kv.yaml", VOLATILE);
     std::fs::create_dir(workspace.path("duress-seeds")).unwrap();
     let (code, found) = workspace.run("hunt kv.yaml --json --seed 7 --runs 1 --shrink 0s --confirm 0");
-    assert_eq!((code, &found["findings"][0]["faults"]), (1, &json!(2)), "{found}");
+    assert_eq!((code, &found["findings"][0]["after"]["faults"]), (1, &json!(2)), "{found}");
     assert!(workspace.read("duress-seeds/kv.real.txt").contains("\n7 set-replicas"));
     assert_eq!(workspace.run("hunt kv.yaml --resume --rate 5").0, 255);
 
     let (code, shrunk) = workspace.run("hunt kv.yaml --json --resume --runs 1 --tries 1 --confirm 1 --jobs 1");
     assert_matches_schema(&shrunk);
-    let (finding, real) = (&shrunk["findings"][0], &shrunk["findings"][0]["real"]);
+    let finding = &shrunk["findings"][0];
     assert_eq!(
-        json!([code, shrunk["runs"], finding["property"], real["signature"], finding["faults"], real["reproduced"]]),
+        json!([
+            code,
+            shrunk["runs"],
+            finding["property"],
+            finding["signature"],
+            finding["after"]["faults"],
+            finding["reproduced"]
+        ]),
         json!([1, 1, "set-replicas", "lost", 1, 1])
     );
-    assert_eq!(real["first_run"], found["findings"][0]["real"]["first_run"]);
+    assert_eq!(finding["first_run"], found["findings"][0]["first_run"]);
 
     assert_eq!(workspace.run("replay duress-runs/kv-hunt/latest").0, 255);
     let (code, replayed) = workspace.run("replay duress-runs/kv-hunt/latest --allow-programs --json");

@@ -77,10 +77,10 @@ faults: [{at: 1s, duration: 200ms, kill: n1}]
     workspace.write("s.yaml", scenario);
     let (code, output) = workspace.run("validate s.yaml --matrix environment.AOF=yes|no --runs 1 --no-report --json");
     assert_matches_schema(&output);
-    assert_eq!(json!([code, output["cells"][0]["came"], output["cells"][1]["came"]]), json!([0, "safe", "unsafe"]));
+    assert_eq!(json!([code, output["cells"][0]["safety"], output["cells"][1]["safety"]]), json!([0, "safe", "unsafe"]));
     let (code, output) = workspace.run("compare s.yaml --with target.environment.AOF=no --runs 2 --jobs 4 --json");
     assert_matches_schema(&output);
-    assert_eq!(json!([code, output["a"]["broke"], output["b"]["broke"]]), json!([0, 0, 2]), "{output:#}");
+    assert_eq!(json!([code, output["a"]["violations"], output["b"]["violations"]]), json!([0, 0, 2]), "{output:#}");
 }
 
 #[requires("userns", "/usr/lib/postgresql/*/bin/initdb")]

@@ -42,5 +42,5 @@ fn wall_clocks_are_skewed_as_far_as_the_target_declares() {
         "--target quorum --set target.timestamps=wall --concurrency 1 --rate 10 --duration 4s --runs 60 --seed 1";
     hunt(options, 0);
     let results = found(&format!("{options} --set target.max_clock_offset=2s"));
-    assert_eq!(results["findings"][0]["faults"], 0, "{results:#}");
+    assert_eq!(results["findings"][0]["after"]["faults"], 0, "{results:#}");
 }

@@ -34,7 +34,7 @@ fn found(arguments: &str) -> Value {
     // The limit is never reached, so the result does not depend on the load of the machine.
     let results = workspace.json(&format!("hunt {arguments} --shrink 15m --no-report"), 1);
     for finding in results["findings"].as_array().unwrap() {
-        assert!(finding["faults"].as_u64().unwrap() <= 5, "{finding:#}");
+        assert!(finding["after"]["faults"].as_u64().unwrap() <= 5, "{finding:#}");
         let replay = workspace.json(&format!("replay {}", finding["repro"].as_str().unwrap()), 1);
         assert_eq!((&replay["same_run"], &replay["trace_hash"]), (&json!(true), &finding["trace_hash"]));
     }
@@ -50,6 +50,21 @@ fn clean(arguments: &str) -> Value {
 
 fn properties(results: &Value) -> Vec<&str> {
     results["findings"].as_array().unwrap().iter().map(|finding| finding["property"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn a_fix_of_state_machines_is_checked_against_the_recorded_rate() {
+    let workspace = Workspace::with_examples();
+    let results = workspace.json("hunt examples/quorum-r1w1.yaml --seed 1 --shrink 15m --no-report", 1);
+    let broken = workspace.read(results["findings"][0]["repro"].as_str().unwrap());
+    let fixed = broken.replace("read_quorum: 1", "read_quorum: 2").replace("write_quorum: 1", "write_quorum: 2");
+    let unmeasured: String = fixed.split_inclusive('\n').filter(|line| !line.starts_with("    shown: ")).collect();
+    let unmeasured = unmeasured.replace("  rate:\n", "  rate:\n    shown: 0\n");
+    for (text, code, answer) in [(&broken, 1, "broken"), (&fixed, 0, "fixed"), (&unmeasured, 2, "unmeasured")] {
+        workspace.write("bug.repro.yaml", text);
+        let check = workspace.json("replay bug.repro.yaml --check-fix", code);
+        assert_eq!(check["fix"]["answer"], answer, "{check:#}\n{text}");
+    }
 }
 
 #[test]
@@ -94,7 +109,7 @@ fn shrinks_a_bug_that_needs_a_snapshot() {
         found("examples/bugs/paxos-power-cuts.yaml --bug acceptor-forgets-after-snapshot --seed 10000000 --runs 50");
     assert_eq!(properties(&results), ["split-brain"]);
     let findings = results["findings"].as_array().unwrap();
-    assert!(findings.iter().any(|finding| finding["operations"].as_u64().unwrap() <= 15), "{results:#}");
+    assert!(findings.iter().any(|finding| finding["after"]["operations"].as_u64().unwrap() <= 15), "{results:#}");
 }
 
 /// Lock histories have hundreds of accesses and failed acquisitions before shrinking.
@@ -107,7 +122,7 @@ fn findings_of_locks_are_short() {
     ] {
         let results = found(&format!("examples/bugs/vote-locks.yaml --bug {bug} --seed {seed} --runs 50"));
         assert_eq!(properties(&results), ["mutual-exclusion"], "{bug}");
-        assert!(results["findings"][0]["operations"].as_u64().unwrap() <= 8, "{results:#}");
+        assert!(results["findings"][0]["after"]["operations"].as_u64().unwrap() <= 8, "{results:#}");
     }
 }
 
@@ -201,7 +216,7 @@ fn every_extra_fault_can_be_asked_for_and_shows_in_the_coverage() {
             hunt(&format!("--target paxos --faults none --also {kind} --duration 2s --rate 50 --seed 1 --runs 20"), 0);
         let rows: Vec<_> = results["coverage"].as_array().unwrap().iter().filter(|row| row["what"] == kind).collect();
         assert!(rows.iter().any(|row| row["count"].as_u64() > Some(0)), "{kind}: {rows:#?}");
-        assert!(rows.iter().all(|row| known.contains(&row["whom"].as_str().unwrap())), "{kind}: {rows:#?}");
+        assert!(rows.iter().all(|row| known.contains(&row["role"].as_str().unwrap())), "{kind}: {rows:#?}");
     }
 }
 

@@ -8,8 +8,8 @@ use duress_core::history::{Event, EventKind};
 use duress_engine::simulation::simulator;
 use duress_hunt::guided::{CaseFormat, Recipe};
 use duress_hunt::{
-    Capabilities, Case, CaseRunner, Control, Example, ExecutedOp, Executor, FindingRecord, HuntProgress, Machines,
-    Observer, RunResult, SearchOptions, Task, Totals, TraceStep, Worker,
+    Capabilities, Case, CaseRunner, Control, Example, ExecutedOp, Executor, Finding, HuntProgress, Machines, Observer,
+    RunResult, SearchOptions, Task, Totals, TraceStep, Worker,
 };
 use duress_machine_sim::{Execution, SimRun};
 use duress_scenario::Scenario;
@@ -99,7 +99,7 @@ impl Executor for Repeater {
         Box::new(RepeatingWorker { machines: &self.machines, differences: &self.differences, inner, histories })
     }
 
-    fn describe(&self, example: &Example) -> FindingRecord {
+    fn describe(&self, example: &Example) -> Finding {
         panic!("unexpected finding: {:?}", example.anomaly)
     }
 }

@@ -51,11 +51,11 @@ fn verbose_adds_tables() {
 fn rerun_commands_use_standard_flags() {
     let output = stdout(&Workspace::new(), 0, "run --target paxos --backend sim --duration 5s --seed 1 --json");
     let output: Value = serde_json::from_str(&output).unwrap();
-    assert_eq!(output["again"], "duress run --target paxos --duration 5s --backend sim --seed 1");
+    assert_eq!(output["rerun"], "duress run --target paxos --duration 5s --backend sim --seed 1");
 }
 
 #[test]
-fn lists_show_standard_spellings_and_keep_their_json() {
+fn lists_have_the_same_names_in_text_and_json() {
     let workspace = Workspace::new();
     let rows = |section: &str| {
         let lists: Value = serde_json::from_str(&stdout(&workspace, 0, &format!("list {section} --json"))).unwrap();
@@ -66,7 +66,7 @@ fn lists_show_standard_spellings_and_keep_their_json() {
     {
         let text = stdout(&workspace, 0, &format!("list {section}"));
         assert!(text.contains(&format!("\n  {standard} ")) && !text.contains(&format!("\n  {released} ")), "{text}");
-        assert!(rows(section).iter().any(|row| row["name"] == released), "{section}");
+        assert!(rows(section).iter().any(|row| row["name"] == standard), "{section}");
     }
 }
 

@@ -3,7 +3,7 @@
 use duress_scenario::Scenario;
 use serde_json::Value;
 
-use super::{RELEASES, Sample, missing_fields};
+use super::{RELEASES, Sample};
 use crate::support::{report, with_plugins};
 
 /// The lines of a list, each as its subject and its names.
@@ -92,7 +92,7 @@ fn lookup<'a>(schema: &'a Value, pointer: &str) -> Option<&'a Value> {
 #[test]
 fn workloads_keep_their_metrics() {
     let sample = Sample::of(RELEASES[0]);
-    for (subject, names) in entries(include_str!("../../releases/interface/figures.txt"), ":") {
+    for (subject, names) in entries(include_str!("../../releases/interface/metrics.txt"), ":") {
         let (workload, checker) = subject.split_once(' ').unwrap();
         let line = format!(
             "run --backend sim --workload {workload} --nodes 3 --duration 6s --faults none --seed 1 --no-report --json"
@@ -101,16 +101,5 @@ fn workloads_keep_their_metrics() {
         let metrics = &report(&output["results"], checker)["metrics"];
         let missing: Vec<_> = names.iter().filter(|name| !metrics[name].is_number()).collect();
         assert!(missing.is_empty(), "{subject} has lost {missing:?}");
-    }
-}
-
-#[test]
-fn a_hunt_writes_the_fields_that_releases_wrote() {
-    let sample = Sample::of(RELEASES[0]);
-    sample.expect(1, "hunt hunt-quorum-r1w1/scenario.yaml --runs 200 --shrink 100ms --runs-dir new");
-    for (release, file) in RELEASES.iter().flat_map(|release| [(release, "hunt.json"), (release, "coverage.json")]) {
-        let old = Sample::of(release).json(&format!("hunt-quorum-r1w1/{file}"));
-        let new = sample.json(&format!("new/quorum-r1w1-hunt/latest/{file}"));
-        assert_eq!(missing_fields(&old, &new), [""; 0], "{file} of {release}");
     }
 }

@@ -1,5 +1,7 @@
 //! Everything that a release stored opens with every command that applies, and is never passed off as another run.
 
+use duress_checker_api::Results;
+use duress_core::migration;
 use serde_json::{Value, json};
 
 use super::{RELEASES, Sample, missing_fields};
@@ -26,7 +28,11 @@ fn runs_are_checked_with_the_same_verdicts_and_fields() {
             let results = format!("{run}/results.json");
             let before = sample.text(&results);
             let checked = sample.expect(1, &format!("check {run} --json --html page.html")).json();
-            for old in sample.json(&results)["reports"].as_array().unwrap() {
+            let mut upgraded = sample.json(&results);
+            migration::results::upgrade(&mut upgraded);
+            // Writing the results again leaves out their empty fields.
+            let stored = serde_json::json!(serde_json::from_value::<Results>(upgraded).unwrap());
+            for old in stored["reports"].as_array().unwrap() {
                 let new = report(&checked["results"], old["checker"].as_str().unwrap());
                 assert_eq!(missing_fields(old, new), [""; 0], "{release} {run} {}", old["checker"]);
                 assert_eq!(old["verdict"], new["verdict"], "{release} {run} {}", old["checker"]);
@@ -240,5 +246,7 @@ fn a_suite_resumes_from_stored_state() {
     let after = sample.text("suite-state/suite-suite/latest/suite.jsonl");
     assert_eq!((after.lines().count(), sample.text(journal)), (2, before.clone()), "{resumed:?}");
     let first = |text: &str| serde_json::from_str::<Value>(text.lines().next().unwrap()).unwrap();
-    assert_eq!(missing_fields(&first(&before), &first(&after)), [""; 0]);
+    let mut old = first(&before);
+    migration::hunts::upgrade_suite_entry(&mut old);
+    assert_eq!(missing_fields(&old, &first(&after)), [""; 0]);
 }

@@ -163,7 +163,7 @@ fn matrix_shards_resume_and_merge() {
     let merged = workspace.json("merge out", 0);
     assert_eq!(merged["headline"], "Every combination has a result");
     let cells = &merged["cells"];
-    let labels = [0, 1, 2].map(|at| json!([cells[at]["settings"]["read_quorum"], cells[at]["came"]]));
+    let labels = [0, 1, 2].map(|at| json!([cells[at]["settings"]["read_quorum"], cells[at]["safety"]]));
     assert_eq!(labels, [json!(["1", "unsafe"]), json!(["3", "safe"]), json!(["4", "-"])]);
     workspace.json(&format!("replay {}", cells[0]["findings"][0]["repro"].as_str().unwrap()), 1);
     assert!(workspace.read("duress-runs/stale-merge/latest/matrix.svg").contains(">unsafe<"));

@@ -249,7 +249,7 @@ fn a_repro_and_a_bundle_have_only_the_variables_that_their_finding_needs() {
 
     sender.text("hunt --backend sim --seed 1 --runs 1 --jobs 1 --shrink 0s --confirm 1 -- sh test.sh", &variables, 1);
     let repro = sender.0.shell("cp project/duress-runs/*-hunt/latest/*.repro.yaml bug.repro.yaml; cat bug.repro.yaml");
-    check(repro.lines().find_map(|line| line.strip_prefix("# duress-simulation: ")).unwrap());
+    check(&serde_yaml::from_str::<Value>(&repro).unwrap()["recording"]["simulation"].to_string());
     assert_exact(&sender.text("replay ../bug.repro.yaml --allow-programs --json", &variables[1..2], 1));
     // Without FLAVOUR, the bug would seem to be fixed.
     sender.text("replay ../bug.repro.yaml --allow-programs --check-fix", &variables[1..2], 1);

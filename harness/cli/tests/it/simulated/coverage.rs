@@ -30,7 +30,7 @@ fn hunt(workspace: &Workspace, name: &str, options: &str) -> (Value, bool) {
     assert_eq!(output.status.code(), Some(0), "{}", printed(&output));
     let hunt: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(hunt["nondeterminism"], Value::Null);
-    let directory = workspace.path(hunt["real"]["directory"].as_str().unwrap());
+    let directory = workspace.path(hunt["directory"].as_str().unwrap());
     let files = fs::read_dir(directory.join("blocks")).unwrap().map(|entry| entry.unwrap().path());
     assert_eq!(files.filter(|file| file.extension().is_some_and(|extension| extension == "text")).count(), 0);
     (hunt, directory.join("blocks/disabled").exists())

@@ -25,7 +25,7 @@ fn a_finding_names_only_the_settings_that_it_needs_and_links_its_timeline() {
     );
     let hunt = workspace.json(&format!("{HUNT} --runs 4 --tries 1"), 1);
     let finding = &hunt["findings"][0];
-    let drawn = workspace.read(&format!("{}/scenario.yaml", finding["real"]["first_run"].as_str().unwrap()));
+    let drawn = workspace.read(&format!("{}/scenario.yaml", finding["first_run"].as_str().unwrap()));
     assert!(!(drawn.contains("A: a") && drawn.contains("B: b")), "the run changed no needless setting:\n{drawn}");
     assert_eq!(finding["options"], json!([r#"target.environment.DEFECT="panics" (the scenario has "none")"#]));
 
@@ -89,7 +89,7 @@ fn a_hunt_finds_a_bug_that_its_faults_would_prevent() {
     edit(&workspace, "[{at: 600ms, duration: 200ms, kill: n1}]", "{kinds: [kill], interval: 500ms, duration: 100ms}");
     let line = format!("{HUNT} --runs 6 --shrink 0s --no-report --duration 6s --set target.environment.DEFECT=ages");
     let hunt = workspace.json(&line, 1);
-    assert_eq!((&hunt["findings"][0]["faults"], &hunt["search"]), (&json!(0), &json!("random")), "{hunt:#}");
+    assert_eq!((&hunt["findings"][0]["after"]["faults"], &hunt["search"]), (&json!(0), &json!("random")), "{hunt:#}");
 }
 
 #[requires("userns")]

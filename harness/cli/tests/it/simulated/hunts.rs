@@ -39,7 +39,7 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
     let workspace = broadcast("", FAULTS);
     let hunt = workspace.json("hunt lossy.yaml --backend sim --runs 1 --tries 1 --confirm 1 --jobs 1", 1);
     let finding = &hunt["findings"][0];
-    assert_eq!((&hunt["nondeterminism"], &finding["faults"]), (&Value::Null, &json!(1)), "{hunt:#}");
+    assert_eq!((&hunt["nondeterminism"], &finding["after"]["faults"]), (&Value::Null, &json!(1)), "{hunt:#}");
     let operations = ["before", "after"].map(|size| finding[size]["operations"].as_u64().unwrap());
     assert!(operations[1] < operations[0], "{finding:#}");
     let excerpt = finding["excerpt"].to_string();
@@ -50,7 +50,7 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
 
     let recipient = Workspace::new();
     workspace.json(&format!("bundle {repro} --output {}", recipient.path("bug.zip").display()), 0);
-    for input in ["bug.zip", repro, finding["real"]["run"].as_str().unwrap()] {
+    for input in ["bug.zip", repro, finding["run"].as_str().unwrap()] {
         recipient.json(&format!("replay {input}"), 255);
     }
     let replay = recipient.json("replay bug.zip --allow-programs --trace", 1);

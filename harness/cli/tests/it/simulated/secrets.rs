@@ -202,7 +202,7 @@ fn a_repro_finds_its_secrets_in_the_checkout_at_hand() {
     let other = project();
     other.write(
         "lost.repro.yaml",
-        &here.shell("cat duress-runs/compose-hunt/*/commands.repro.yaml | awk '/^# duress-repro/ {n++} n==1'"),
+        &here.shell("cat duress-runs/compose-hunt/*/commands.repro.yaml | awk '/^# Replay this file/ {n++} n==1'"),
     );
     other.write("suite.yaml", "runs: [{scenario: lost.repro.yaml, backend: sim}]");
     other.shell("sed -i s/planted7Q/plantedOtherQ/ .env && sed -i s/plantedliteral/plantedOtherLiteral/ compose.yaml");

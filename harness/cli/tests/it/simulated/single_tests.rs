@@ -32,7 +32,7 @@ fn a_race_behind_another_preemption_is_found_and_replays_from_a_bundle() {
     let workspace = flaky();
     let results = hunt(&workspace, "--runs 600 --confirm 0", "late-put", 1);
     let finding = &results["findings"][0];
-    assert_eq!((&finding["signature"], &finding["faults"]), (&"failure".into(), &2.into()), "{finding:#}");
+    assert_eq!((&finding["signature"], &finding["after"]["faults"]), (&"failure".into(), &2.into()), "{finding:#}");
     assert!(shows_line(&workspace, "flaky.c", finding, "the late use"), "{finding:#}");
     assert_eq!(finding["flaky"], true, "{finding:#}");
 

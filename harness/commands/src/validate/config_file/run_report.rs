@@ -187,7 +187,7 @@ impl RunReport<'_> {
         };
         json::ValidateOutput {
             verdict: self.results.verdict(),
-            came: safety_name(self.results.verdict()).into(),
+            safety: safety_name(self.results.verdict()).into(),
             summary: self.summary(),
             report: page.map(|file| file.display().to_string()),
             details: json::ValidateDetails {

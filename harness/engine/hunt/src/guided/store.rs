@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Repertoire;
 use crate::ExtraFaults;
+use crate::machine_repro::{self, Span, TimedRow};
 use crate::recipe::Recipe;
 use crate::recipe::root::{MIN_TIME, Root};
-use crate::repro::{self, Span, TimedRow};
 
 const FORMAT: u32 = 2;
 const MAX_ROUNDS: usize = 1_000;
@@ -106,7 +106,7 @@ impl<'a> CaseFormat<'a> {
             duration: Span(recipe.time),
             round: recipe.round.map(Span),
             unvaried: recipe.is_unvaried,
-            schedule: recipe.schedule.iter().map(repro::write_timed).collect(),
+            schedule: recipe.schedule.iter().map(machine_repro::write_timed).collect(),
         };
         serde_json::to_string(&line).expect("a schedule can be written as JSON")
     }
@@ -151,7 +151,7 @@ impl<'a> CaseFormat<'a> {
             let may_differ = self.is_lenient && self.extras.is_none();
             Ok(if may_differ { self.recipe(&line).ok().map(Arc::new) } else { None })
         };
-        read().map_err(|problem| repro::truncate(&problem))
+        read().map_err(|problem| crate::repro::truncate(&problem))
     }
 
     fn recipe(&self, line: &Line) -> Result<Recipe, String> {
@@ -171,7 +171,7 @@ impl<'a> CaseFormat<'a> {
         let drawn = self.extras.map(|extras| root.case(scenario, extras).scenario);
         let drawn = drawn.as_ref().unwrap_or(scenario);
         let hosts: BTreeSet<Host> = drawn.host_names().into_iter().collect();
-        let schedule = repro::read_schedule(&line.schedule, &hosts, drawn, self.extras.is_some())?;
+        let schedule = machine_repro::read_schedule(&line.schedule, &hosts, drawn, self.extras.is_some())?;
         if schedule.iter().any(|timed| timed.number > u32::MAX.into()) {
             return Err(format!("a fault's number must be at most {}", u32::MAX));
         }

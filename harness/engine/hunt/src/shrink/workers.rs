@@ -7,7 +7,7 @@ use duress_checker_api::{Budget, Examiner};
 use duress_machine_sim::SimRun;
 use rayon::prelude::*;
 
-use crate::repro::has_valid_faults;
+use crate::machine_repro::has_valid_faults;
 use crate::{Anomaly, BUDGET, Case, CaseRunner, ExecutedOp, RunnerFactory, Violation, budget_of, check_run};
 
 pub(super) struct WorkerPool<'a> {

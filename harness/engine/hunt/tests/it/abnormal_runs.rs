@@ -8,8 +8,8 @@ use duress_core::history::{Function, Op, Outcome, Process, Value};
 use duress_core::plugin::PluginCatalog;
 use duress_hunt::guided::CaseFormat;
 use duress_hunt::{
-    Capabilities, Case, CaseRunner, Example, Executor, ExtraFaults, FindingRecord, HuntProgress, KeptRun, Machines,
-    Searched, TraceStep, Worker, shrink,
+    Capabilities, Case, CaseRunner, Example, Executor, ExtraFaults, Finding, HuntProgress, Machines, Searched,
+    TraceStep, Worker, shrink,
 };
 use duress_machine_sim::{Done, Service, SimRun, Simulator, TypedNodes};
 use duress_scenario::Scenario;
@@ -220,11 +220,11 @@ impl Executor for Toys {
         self.0.worker(runner(self.1))
     }
 
-    fn describe(&self, Example { anomaly, origin, kept, .. }: &Example) -> FindingRecord {
-        let KeptRun::InMemory(kept) = kept else { panic!("the run was not kept") };
-        let violation = &kept.2[0];
-        let record = FindingRecord::new(anomaly, origin.seed(), Class::Bug, violation.summary.clone());
-        FindingRecord { explanation: violation.explanation.clone(), ..record }
+    fn describe(&self, Example { anomaly, origin, kept, .. }: &Example) -> Finding {
+        let violation = &kept.get::<duress_hunt::FailingRun>().expect("the run is kept").violations[0];
+        let mut finding = Finding::new(anomaly, origin.seed(), Class::Bug, violation.summary.clone());
+        finding.explanation.clone_from(&violation.explanation);
+        finding
     }
 }
 
@@ -250,9 +250,9 @@ fn hunted(flaw: Flaw, runs: u64) -> Searched {
 }
 
 /// The only finding of a hunt, which must violate `property`.
-fn finding(flaw: Flaw, runs: u64, property: &str) -> FindingRecord {
+fn finding(flaw: Flaw, runs: u64, property: &str) -> Finding {
     let findings = hunted(flaw, runs).totals.findings;
-    assert_eq!(Vec::from_iter(findings.iter().map(|finding| &finding.property)), [property]);
+    assert_eq!(Vec::from_iter(findings.iter().map(|finding| finding.property.name())), [property]);
     findings[0].clone()
 }
 
@@ -264,7 +264,7 @@ fn a_sound_target_is_clean() {
 
 #[test]
 fn a_panic_names_its_node_and_says_why() {
-    let FindingRecord { runs, summary, signature, .. } = finding(Flaw::Panics(3), 10, "panic");
+    let Finding { runs, summary, signature, .. } = finding(Flaw::Panics(3), 10, "panic");
     assert_eq!((runs, signature.as_str()), (10, "request is too much"));
     assert!(summary.starts_with('n') && summary.ends_with(" panicked: request 3 is too much"), "{summary}");
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::Kind;
-use duress_hunt::{Case, ExtraFaults, Property, Repro, draw};
+use duress_hunt::{Case, ExtraFaults, MachineRepro, Property, draw};
 use duress_machine_sim::RandomizedMessages;
 use duress_scenario::Scenario;
 use proptest::prelude::*;
@@ -37,37 +37,34 @@ fn good() -> String {
     case.operations.limits.insert(2, 5);
     case.operations.skipped.insert((1, 3));
     case.chance = RandomizedMessages::Only([(("n1".into(), "c1".into()), vec![1..=4, 7..=7])].into());
-    let repro = Repro {
+    let repro = MachineRepro {
+        signature: String::new(),
+        rate: None,
         version: "0.1.0".into(),
         property: Property::Checker("linearizable".into()),
         summary: "A stale read.".into(),
         trace_hash: 0x0123_4567_89ab_cdef,
         case,
     };
-    let text = repro.to_yaml();
-    assert_eq!(Repro::parse(text.as_bytes(), "good", &plugins()).unwrap(), repro, "{text}");
+    let text = repro.to_repro().to_string();
+    assert_eq!(MachineRepro::parse(text.as_bytes(), "good", &plugins()).unwrap(), repro, "{text}");
     text
 }
 
-/// Replaces the first line that starts with `line`, at any indentation.
-fn with(good: &str, line: &str, replacement: &str) -> Vec<u8> {
-    let mut done = false;
-    let replace = |old: &str| {
-        let bare = old.trim_start_matches([' ', '-']);
-        if !done && bare.starts_with(line) {
-            done = true;
-            return format!("{}{replacement}\n", &old[..old.len() - bare.len()]);
-        }
-        format!("{old}\n")
-    };
-    let text: String = good.lines().map(replace).collect();
-    assert!(done, "no line begins with `{line}`:\n{good}");
-    text.into_bytes()
+/// Replaces the first entry that starts with `entry`, up to the end of its line or of its place in a flow map.
+fn with(good: &str, entry: &str, replacement: &str) -> Vec<u8> {
+    let starts_entry = |at: &usize| good[..*at].ends_with([' ', '{', '\n']);
+    let start = good.match_indices(entry).map(|(at, _)| at).find(starts_entry);
+    let start = start.unwrap_or_else(|| panic!("no entry begins with `{entry}`:\n{good}"));
+    let line = &good[good[..start].rfind('\n').unwrap()..start];
+    let ends = if line.contains('{') { &[',', '}'][..] } else { &['\n'] };
+    let end = start + good[start..].find(ends).unwrap();
+    [&good[..start], replacement, &good[end..]].concat().into_bytes()
 }
 
 fn refused(name: &str, bytes: &[u8]) -> String {
     let began = Instant::now();
-    let error = match Repro::parse(bytes, "hostile.repro.yaml", &plugins()) {
+    let error = match MachineRepro::parse(bytes, "hostile.repro.yaml", &plugins()) {
         Ok(_) => panic!("{name} was accepted"),
         Err(error) => error.to_string(),
     };
@@ -83,16 +80,16 @@ fn rejects_and_locates_each_invalid_field() {
     let good = good();
     // The line to replace, its replacement, and text that the error must contain.
     let wrong = [
-        ("format:", "format: 1", "unsupported repro format 1"),
-        ("format:", "format: -1", "format"),
-        ("format:", "format: 1e400", "line 5"),
-        ("format:", "format: 99999999999999999999", "line 5"),
-        ("format:", "format: one", "format: invalid type: string \"one\""),
-        ("format:", "format: [1]", "format: invalid type: sequence"),
-        ("format:", "other: 1", "other"),
-        ("duress:", "duress: ''", "duress must be"),
-        ("duress:", "duress: {}", "duress: invalid type: map"),
-        ("violates:", "violates: \"a\\nb\"", "violates must be"),
+        ("format: 3", "format: 1", "unsupported repro format 1"),
+        ("format: 3", "format: -1", "format"),
+        ("format: 3", "format: 1e400", "line "),
+        ("format: 3", "format: 99999999999999999999", "line "),
+        ("format: 3", "format: one", "format: invalid type: string \"one\""),
+        ("format: 3", "format: [1]", "format: invalid type: sequence"),
+        ("format: 3", "other: 1", "missing field `format`"),
+        ("version:", "version: ''", "version must be"),
+        ("version:", "version: {}", "version: invalid type: map"),
+        ("property:", "property: \"a\\nb\"", "property must be"),
         ("trace_hash:", "trace_hash: xyz", "trace_hash must be 16"),
         ("trace_hash:", "trace_hash: '+123456789abcdef'", "trace_hash must be 16"),
         ("trace_hash:", "trace_hash: 0123456789abcdef0", "trace_hash must be 16"),
@@ -100,16 +97,15 @@ fn rejects_and_locates_each_invalid_field() {
         ("seed:", "seed: null", "no `seed`"),
         ("seed:", "seed: -5", "seed"),
         ("clients:", "clients: 65000", "clients"),
-        ("duration:", "duration: 1000000h", "duration"),
-        ("duration:", "duration: soon", "duration"),
-        ("lasts:", "lasts: 48h", "longer than a day"),
-        ("lasts:", "lasts: -1s", "not a duration"),
-        ("lasts:", "lasts: 5", "not a duration"),
+        ("recovery:", "recovery: soon", "recovery"),
+        ("duration:", "duration: 48h", "longer than a day"),
+        ("duration:", "duration: -1s", "not a duration"),
+        ("duration:", "duration: 5", "not a duration"),
         ("at:", "at: 99999999999999999999s", "not a duration"),
         ("number:", "number: 18446744073709551616", "number"),
         ("partition:", "earthquake:", "unknown key `earthquake`"),
         ("one_way:", "one_way: perhaps", "true or false"),
-        ("limits:", "limits: 3", "line "),
+        ("operations:", "operations: 3", "line "),
         ("max_events:", "max_events: 0", "max_events must be"),
         ("max_events:", "max_events: 20000001", "max_events must be"),
         ("spread:", "spread: .nan", "network.spread"),
@@ -118,7 +114,7 @@ fn rejects_and_locates_each_invalid_field() {
         ("duplicate:", "duplicate: -.inf", "network.duplicate"),
         ("reorder_by:", "reorder_by: 25h", "longer than a day"),
         ("corruption:", "corruption: .inf", "disk.corruption"),
-        ("crash: kill", "crash: maybe", "unknown variant `maybe`"),
+        ("on_kill:", "on_kill: maybe", "unknown variant `maybe`"),
         ("drift_ppm:", "drift_ppm: 4294967295", "clocks.drift_ppm"),
         ("from: n1", "from: n9", "chance[0]: unknown host `n9`"),
         ("to: c1", "to: 17", "chance[0]: unknown host `17`"),
@@ -127,8 +123,7 @@ fn rejects_and_locates_each_invalid_field() {
     assert!(wrong.len() >= 30);
     let mut others = Vec::new();
     for (line, replacement, expected) in wrong {
-        let instead_of = if line.starts_with("crash") && !good.contains("crash: kill") { "crash: " } else { line };
-        let error = refused(replacement, &with(&good, instead_of, replacement));
+        let error = refused(replacement, &with(&good, line, replacement));
         if !error.contains(expected) {
             others.push(format!("{replacement}: {error}"));
         }
@@ -145,7 +140,7 @@ fn rejects_other_files() {
         let aliases = vec![format!("*a{}", level - 1); 10].join(", ");
         bomb.push_str(&format!("a{level}: &a{level} [{aliases}]\n"));
     }
-    let scenario_bomb = good.replace("scenario:\n", &format!("{bomb}scenario:\n"));
+    let scenario_bomb = good.replace("target:\n", &format!("{bomb}target:\n"));
     // A flat bomb, in which each alias stays within the parser's own limit.
     let many = format!("a: &a [{}]\nb: [{}]\n", vec!["1"; 20_000].join(","), vec!["*a"; 20_000].join(","));
     let files: [(&str, Vec<u8>); 18] = [
@@ -219,8 +214,8 @@ proptest! {
             bytes.splice(at..end, piece);
         }
         // A file that still parses must round-trip.
-        if let Ok(repro) = Repro::parse(&bytes, "tampered", &plugins()) {
-            let again = Repro::parse(repro.to_yaml().as_bytes(), "again", &plugins()).expect("a parsed repro round-trips");
+        if let Ok(repro) = MachineRepro::parse(&bytes, "tampered", &plugins()) {
+            let again = MachineRepro::parse(repro.to_repro().as_str().as_bytes(), "again", &plugins()).expect("a parsed repro round-trips");
             prop_assert_eq!(again, repro);
         }
     }

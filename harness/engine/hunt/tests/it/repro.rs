@@ -5,7 +5,7 @@ use std::time::Duration;
 use duress_core::plugin::PluginCatalog;
 use duress_core::seed::Seed;
 use duress_fault::{Kind, Leeway};
-use duress_hunt::{Case, ExtraFaults, Property, Repro, WallClocks, draw};
+use duress_hunt::{Case, ExtraFaults, MachineRepro, Property, WallClocks, draw};
 use duress_machine_sim::{Numbering, Numbers, RandomizedMessages};
 use duress_scenario::{Options, Scenario};
 
@@ -60,8 +60,10 @@ fn every_extra() -> ExtraFaults {
     }
 }
 
-fn repro(case: Case) -> Repro {
-    Repro {
+fn repro(case: Case) -> MachineRepro {
+    MachineRepro {
+        signature: String::new(),
+        rate: None,
         version: "0.1.0".into(),
         property: Property::Checker("linearizable".into()),
         summary: "A stale read.".into(),
@@ -91,8 +93,9 @@ fn drawn_cases_round_trip() {
             }
             case.scenario.faults = duress_scenario::Faults::None;
             let repro = repro(case);
-            let text = repro.to_yaml();
-            let read = Repro::parse(text.as_bytes(), "file", &plugins()).unwrap_or_else(|e| panic!("{e}\n{text}"));
+            let text = repro.to_repro().to_string();
+            let read =
+                MachineRepro::parse(text.as_bytes(), "file", &plugins()).unwrap_or_else(|e| panic!("{e}\n{text}"));
             assert_eq!(read, repro, "seed {seed}\n{text}");
         }
     }
@@ -103,9 +106,9 @@ fn a_repro_of_the_first_release_gets_todays_names() {
     let scenario =
         "target: {kind: primary-backup, nodes: 2}\nworkload: set\nfaults: [{at: 1s, duration: 1s, kill: one}]";
     let case = Case::from_scenario(&Scenario::parse(scenario, "old", &[], &plugins()).unwrap());
-    let old = repro(case.clone()).to_yaml().replace("violates: linearizable", "violates: set");
+    let old = repro(case.clone()).to_repro().to_string().replace("property: linearizable", "property: set");
     assert!(old.contains("kill: one"), "{old}");
-    let read = Repro::parse(old.replace("kill: one", "crash: minority").as_bytes(), "file", &plugins()).unwrap();
+    let read = MachineRepro::parse(old.replace("kill: one", "crash: minority").as_bytes(), "file", &plugins()).unwrap();
     assert_eq!((read.property.name(), read.case.schedule), ("set-replicas", case.schedule));
 }
 
@@ -144,55 +147,46 @@ fn draws_stay_within_the_scenario_and_differ() {
 #[test]
 fn errors_name_the_problem() {
     let scenario = &scenarios()[0];
-    let good = repro(draw(scenario, &ExtraFaults::default(), Seed(1))).to_yaml();
+    let good = repro(draw(scenario, &ExtraFaults::default(), Seed(1))).to_repro().to_string();
     for (from, to, expected) in [
-        ("format: 2", "format: 1", "unsupported repro format 1"),
-        ("format: 2", "format: 2\nextra: 3", "unknown field `extra`"),
+        ("format: 3", "format: 4", "unsupported repro format 4"),
+        ("format: 3", "format: 3\n  extra: 3", "unknown field `extra`"),
         ("- n2", "- n9", "unknown host `n9`"),
         ("    partition:", "    meteorite:", "meteorite"),
         ("failover: timeout", "failover: prayer", "prayer"),
-        ("trace_hash: 0123456789abcdef", "trace_hash: xyz", "16 hexadecimal digits"),
+        ("trace_hash: \"0123456789abcdef\"", "trace_hash: xyz", "16 hexadecimal digits"),
         ("seed: 1", "seed: null", "no `seed`"),
         ("spread: 1.0", "spread: .nan", "network.spread"),
         ("max_events: 2000000", "max_events: 0", "max_events"),
-        ("disk:", "numbers: [{from: n1, to: n2, sent: '7:1 5:2'}]\ndisk:", "ascending time order"),
-        ("disk:", "numbers: [{from: n1, to: n9, sent: ''}]\ndisk:", "unknown host `n9`"),
+        ("disk:", "numbers: [{from: n1, to: n2, sent: '7:1 5:2'}]\n    disk:", "ascending time order"),
+        ("disk:", "numbers: [{from: n1, to: n9, sent: ''}]\n    disk:", "unknown host `n9`"),
     ] {
         if !good.contains(from) {
             assert!(from.starts_with("spread"), "`{from}` is not in the file:\n{good}");
             continue;
         }
-        let error =
-            Repro::parse(good.replace(from, to).as_bytes(), "bad.repro.yaml", &plugins()).unwrap_err().to_string();
+        let error = MachineRepro::parse(good.replace(from, to).as_bytes(), "bad.repro.yaml", &plugins())
+            .unwrap_err()
+            .to_string();
         assert!(error.starts_with("bad.repro.yaml: ") && error.contains(expected), "{from} -> {to}: {error}");
     }
-    let error = Repro::parse(&vec![b'a'; 2 << 20], "big", &plugins()).unwrap_err().to_string();
+    let error =
+        MachineRepro::parse((good + &"#".repeat(2 << 20)).as_bytes(), "big", &plugins()).unwrap_err().to_string();
     assert!(error.contains("limit of 1024 KiB"), "{error}");
 }
 
 #[test]
 fn detects_an_edited_file() {
-    let written = repro(draw(&scenarios()[0], &ExtraFaults::default(), Seed(1))).to_yaml();
-    assert_eq!(Repro::is_edited(&written), Some(false));
-    assert_eq!(Repro::is_edited(&format!("# a remark\n{}", written.replace('\n', "\r\n"))), Some(false));
-    assert_eq!(Repro::is_edited(&written.replace("seed: 1", "seed: 2")), Some(true));
-    assert_eq!(Repro::is_edited("format: 2\n"), None);
-    let released = written.replace(" (detects edits)", " of the lines below, by which an edited file is known");
-    assert_ne!(released, written);
-    assert_eq!(Repro::is_edited(&released), Some(false));
-}
-
-#[test]
-fn a_scheduled_fault_accepts_duration_for_lasts() {
-    let written = repro(draw(&scenarios()[0], &ExtraFaults::default(), Seed(1))).to_yaml();
-    let parse = |text: &str| Repro::parse(text.as_bytes(), "file", &plugins()).unwrap();
-    assert!(written.contains("lasts:"), "{written}");
-    assert_eq!(parse(&written.replace("lasts:", "duration:")), parse(&written));
+    let written = repro(draw(&scenarios()[0], &ExtraFaults::default(), Seed(1))).to_repro().to_string();
+    assert_eq!(MachineRepro::matches_checksum(&written), Some(true));
+    assert_eq!(MachineRepro::matches_checksum(&format!("# a remark\n{}", written.replace('\n', "\r\n"))), Some(true));
+    assert_eq!(MachineRepro::matches_checksum(&written.replace("seed: 1", "seed: 2")), Some(false));
+    assert_eq!(MachineRepro::matches_checksum("format: 2\n"), None);
 }
 
 #[test]
 fn rubbish_is_refused_without_a_panic() {
-    let good = repro(draw(&scenarios()[2], &every_extra(), Seed(3))).to_yaml().into_bytes();
+    let good = repro(draw(&scenarios()[2], &every_extra(), Seed(3))).to_repro().to_string().into_bytes();
     let seed = Seed(99);
     let mut refused = 0;
     for n in 0..1_500u64 {
@@ -211,19 +205,45 @@ fn rubbish_is_refused_without_a_panic() {
                 bytes.splice(at..at, piece);
             }
         }
-        refused += usize::from(Repro::parse(&bytes, "rubbish", &plugins()).is_err());
+        refused += usize::from(MachineRepro::parse(&bytes, "rubbish", &plugins()).is_err());
     }
     assert!(refused > 700, "only {refused} of 1500 damaged files were refused");
     for text in ["", "[]", "{", "a: &a [*a, *a]", "- - - - -", "\u{0}", "format: 1"] {
-        assert!(Repro::parse(text.as_bytes(), "rubbish", &plugins()).is_err(), "{text}");
+        assert!(MachineRepro::parse(text.as_bytes(), "rubbish", &plugins()).is_err(), "{text}");
     }
-    let deep = "[".repeat(100_000);
+    let deep = format!("finding: {}", "[".repeat(100_000));
     // The depth limit applies before the full YAML parser runs.
     assert!(
-        Repro::parse(deep.as_bytes(), "deep", &plugins()).unwrap_err().to_string().contains("nested deeper than 64")
+        MachineRepro::parse(deep.as_bytes(), "deep", &plugins())
+            .unwrap_err()
+            .to_string()
+            .contains("nested deeper than 64")
     );
-    let hidden = "[\"]\",".repeat(30_000);
+    let hidden = format!("finding: {}", "[\"]\",".repeat(30_000));
     assert!(
-        Repro::parse(hidden.as_bytes(), "deep", &plugins()).unwrap_err().to_string().contains("nested deeper than 64")
+        MachineRepro::parse(hidden.as_bytes(), "deep", &plugins())
+            .unwrap_err()
+            .to_string()
+            .contains("nested deeper than 64")
+    );
+}
+
+#[test]
+fn a_repro_of_format_2_is_upgraded_and_keeps_its_checksum() {
+    let old = include_str!("../../../../cli/tests/releases/33621d4/repros/wall-clocks.repro.yaml");
+    assert_eq!(MachineRepro::matches_checksum(old), Some(true));
+    let parse = |text: &str| MachineRepro::parse(text.as_bytes(), "file", &plugins()).unwrap();
+    let upgraded = parse(old).to_repro().to_string();
+    assert!(!upgraded.contains("null") && upgraded.lines().nth(1) == Some("finding:"), "{upgraded}");
+    assert_eq!(parse(&upgraded), parse(old));
+
+    let trigger =
+        "schedule:\n- {number: 99, at: 0s, lasts: 1s, fault: {crash: one}, when: !becomes {part: down, nth: 2}}\n";
+    let (before, rest) = old.split_once("schedule:").unwrap();
+    let with_trigger = parse(&format!("{before}{trigger}{}", &rest[rest.find("operations:").unwrap()..]));
+    let timed = &with_trigger.case.schedule[0];
+    assert_eq!(
+        format!("{}, {}", timed.fault, timed.when.as_ref().unwrap()),
+        "kill: one, when any node becomes down for the second time"
     );
 }

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use duress_checker_api::{Class, Verdict};
 use duress_hunt::guided::{CaseFormat, Feature, Moment, Recipe};
 use duress_hunt::{
-    Capabilities, Control, Example, Executor, FailedCheck, FindingRecord, HuntProgress, Observer, Origin,
-    ProcessCounts, RunResult, SearchOptions, Task, Totals, Undecided, Variation, Worker, search,
+    Capabilities, Control, Example, Executor, FailedCheck, Finding, HuntProgress, Observer, Origin, ProcessCounts,
+    RunResult, SearchOptions, Task, Totals, Undecided, Variation, Worker, search,
 };
 
 use crate::abnormal_runs::scenario;
@@ -92,8 +92,8 @@ impl Executor for Table {
         Box::new(self)
     }
 
-    fn describe(&self, example: &Example) -> FindingRecord {
-        FindingRecord::new(&example.anomaly, example.origin.seed(), Class::Bug, String::new())
+    fn describe(&self, example: &Example) -> Finding {
+        Finding::new(&example.anomaly, example.origin.seed(), Class::Bug, String::new())
     }
 }
 

@@ -11,8 +11,8 @@ use duress_fault::Kind;
 use duress_hunt::checklist::{Checklist, Experiment};
 use duress_hunt::guided::{CaseFormat, Recipe};
 use duress_hunt::{
-    Capabilities, Control, Divergence, Example, Executor, FindingRecord, Origin, ProcessCounts, Purpose, RunResult,
-    Task, Totals, Tuning, Undecided, Variation, Worker,
+    Capabilities, Control, Divergence, Example, Executor, Finding, Origin, ProcessCounts, Purpose, RunResult, Task,
+    Totals, Tuning, Undecided, Variation, Worker,
 };
 use duress_scenario::{Faults, Scenario};
 
@@ -25,7 +25,7 @@ use super::regressions::ReproStore;
 use super::swarm::{Swarm, recipe_of};
 use super::trials::Trials;
 use super::{determinism, economy, implied, races, settings};
-use crate::hunt::executor::{HuntExecutor, Investigation, tuned};
+use crate::hunt::executor::{HuntExecutor, tuned};
 use crate::hunt::{HuntRequest, Notify, Overtime, Search, seeds};
 use crate::real::pool::lock;
 use crate::real::{self, Batch, Keep, Varied};
@@ -283,7 +283,7 @@ impl Executor for ProgramExecutor<'_> {
         Box::new(self)
     }
 
-    fn describe(&self, example: &Example) -> FindingRecord {
+    fn describe(&self, example: &Example) -> Finding {
         self.finding(example, false).expect("the journal has every run of the search")
     }
 }
@@ -390,9 +390,9 @@ impl HuntExecutor for ProgramExecutor<'_> {
         self.opened().1.batch.set_deadline(deadline);
     }
 
-    fn investigate(&self, example: &Example) -> Option<Investigation> {
+    fn investigate(&self, example: &Example) -> Option<Finding> {
         self.set_deadline(Instant::now().checked_add(self.max_overtime().finding));
-        Some((self.finding(example, true)?, None))
+        self.finding(example, true)
     }
 
     fn interrupter(&self) -> Option<Arc<dyn Interrupt>> {

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use duress_checker_api::{Report, Run, text};
 use duress_core::history::Time;
 use duress_fault::TimedFault;
-use duress_hunt::{Anomaly, CaseSize, Example, FailedCheck, FindingRecord, KeptRun, Origin, Property, Purpose};
+use duress_hunt::Rate;
+use duress_hunt::{Anomaly, CaseSize, Example, FailedCheck, Finding, KeptRun, Origin, Property, Purpose};
 use duress_scenario::{Scenario, format_duration};
 
 use super::cluster::ClusterRunner;
@@ -23,7 +24,7 @@ use crate::hunt::HuntEvent;
 use crate::program_sim::{self, SimulationOptions};
 use crate::project::Project;
 use crate::real::pool::lock;
-use crate::replay::{Rate, ReproHeader, TargetOrigin, runs_programs};
+use crate::replay::{ReproHeader, TargetOrigin, runs_programs};
 use crate::{RunDir, RunResults, SIM, check, counterexample, event_stream};
 
 /// The measurement of a simulated repro's rate waits for this many failing runs for each rerun of `--confirm`.
@@ -54,7 +55,7 @@ impl ProgramExecutor<'_> {
     }
 
     /// The record of an example, after shrinking and reruns if `investigates` is set.
-    pub(super) fn finding(&self, example: &Example, investigates: bool) -> Option<FindingRecord> {
+    pub(super) fn finding(&self, example: &Example, investigates: bool) -> Option<Finding> {
         let (anomaly, trials) = (&example.anomaly, &self.trials());
         let original = self.failing_neighbour(&example.origin).unwrap_or_else(|| self.scenario(&example.origin));
         let (runner, first) = (&self.opened().1, self.outcome_of(example, &original)?);
@@ -116,7 +117,7 @@ impl ProgramExecutor<'_> {
                 usize::from(rerun.trace_hash().is_some() && rerun.trace_hash() == shrunk.outcome.trace_hash());
         }
         let mut record = self.record(example, (&original, &first), &shrunk, &reruns)?;
-        record.needs_repro |= is_substituted;
+        record.seed_repeats &= !is_substituted;
         if let Some(schedules) = schedules {
             record.flaky = Some(schedules.passed > 0);
             record.remarks.insert(0, schedules.describe());
@@ -177,50 +178,49 @@ impl ProgramExecutor<'_> {
         (original, first): (&Scenario, &RunOutcome),
         shrunk: &ShrunkRun,
         reruns: &Reruns,
-    ) -> Option<FindingRecord> {
+    ) -> Option<Finding> {
         let (failed, hash) = (shrunk.outcome.showing(&example.anomaly)?, shrunk.outcome.trace_hash());
         let run = self.directory(&shrunk.outcome);
-        let mut record = FindingRecord {
-            repeatable: reruns.reproduced > 0 && (hash.is_none() || reruns.exact == reruns.total),
-            shrunk_completely: shrunk.complete,
-            consequences: failed.consequences.iter().map(Into::into).collect(),
-            needs_repro: example.origin.recipe().is_some() || self.failing_neighbour(&example.origin).is_some(),
-            remarks: self.remarks(&example.origin, (original, first), shrunk, reruns),
-            schedule: describe_schedule(&shrunk.scenario),
-            ..FindingRecord::new(
-                &example.anomaly,
-                original.seed.unwrap_or_default(),
-                failed.class,
-                failed.summary_of(&example.anomaly).into(),
-            )
-        };
+        let summary = failed.summary_of(&example.anomaly).into();
+        let mut record = Finding::new(&example.anomaly, original.seed.unwrap_or_default(), failed.class, summary);
+        record.repeatable = reruns.reproduced > 0 && (hash.is_none() || reruns.exact == reruns.total);
+        record.shrunk_completely = shrunk.complete;
+        record.consequences = failed.consequences.iter().map(Into::into).collect();
+        record.seed_repeats = example.origin.recipe().is_none() && self.failing_neighbour(&example.origin).is_none();
+        record.remarks = self.remarks(&example.origin, (original, first), shrunk, reruns);
+        record.schedule = describe_schedule(&shrunk.scenario);
         let mask = original.mask();
         record.remarks.iter_mut().chain(&mut record.schedule).for_each(|line| *line = mask.identifier(line));
-        record.set_sizes(size(original, first), size(&shrunk.scenario, &shrunk.outcome));
+        record.before = size(original, first);
+        record.after = size(&shrunk.scenario, &shrunk.outcome);
         let source = self.request.source.as_deref();
         let mut header = ReproHeader::new(example.anomaly.clone(), run.as_ref(), source.and_then(Project::of));
         header.reproduction = shrunk.outcome.reproduction(reruns.rate);
-        if let (Some(source), Some(project), Some(reproduction)) = (source, header.project(), &mut header.reproduction)
+        if let (Some(source), Some(project), Some(reproduction)) =
+            (source, header.project.clone(), &mut header.reproduction)
         {
             reproduction.target = TargetOrigin::new(self.engine, &shrunk.scenario, source, &project);
         }
-        record.repro = header.with_scenario(&record.remarks, &shrunk.scenario);
+        record.repro = header.to_repro(&record, &shrunk.scenario);
 
-        let (local, backend) = (&mut record.local, self.backend.name());
-        local.options = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
-        local.options.iter_mut().for_each(|line| mask.rewrite(line));
-        (local.tried, local.shrink_time, local.trace_hash) =
-            (shrunk.runs, shrunk.elapsed, hash.unwrap_or_default().into());
-        (local.tries, local.reproduced, local.reruns) = (self.request.tries, reruns.reproduced, reruns.total);
-        local.first_run = self.directory(first).map(|run| run.path().into());
-        local.history_path = run.as_ref().map(RunDir::history);
-        local.run = run.map(|run| run.path().into());
+        let backend = self.backend.name();
+        record.options = settings::describe(&shrunk.scenario.target, &self.swarm.written.target);
+        record.options.iter_mut().for_each(|line| mask.rewrite(line));
+        record.tried = shrunk.runs;
+        record.shrunk_in_s = shrunk.elapsed.as_secs_f64();
+        record.trace_hash = hash.unwrap_or_default().into();
+        record.tries = self.request.tries;
+        record.reproduced = reruns.reproduced;
+        record.reruns = reruns.total;
+        record.first_run = self.directory(first).map(|run| run.path().into());
+        record.history_path = run.as_ref().map(RunDir::history);
+        record.run = run.map(|run| run.path().into());
         let options = [
-            (backend != SIM || reruns.exact < reruns.total).then(|| format!(" --runs {}", local.tries)),
+            (backend != SIM || reruns.exact < reruns.total).then(|| format!(" --runs {}", record.tries)),
             (![SIM, self.engine.default_backend()].contains(&backend)).then(|| format!(" --backend {backend}")),
             runs_programs(self.engine, &shrunk.scenario).then(|| " --allow-programs".into()),
         ];
-        local.replay_options = options.into_iter().flatten().collect();
+        record.replay_options = options.into_iter().flatten().collect();
         Some(record)
     }
 
@@ -285,7 +285,7 @@ fn examine<T>(
 }
 
 /// Adds the explanation and the steps of a finding's run, and gives all its texts the user's paths and no credentials.
-pub(super) fn explain(record: &mut FindingRecord, directory: &RunDir, outcome: &RunOutcome) {
+pub(super) fn explain(record: &mut Finding, directory: &RunDir, outcome: &RunOutcome) {
     let anomaly = record.anomaly();
     let explanation = examine(directory, outcome, &anomaly, |checked, run, report, time| {
         record.explanation.clone_from(&report.explanation);

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::{Verdict, text};
 use duress_deploy_api::Backend;
-use duress_hunt::{Anomaly, FindingRecord, GRACE, HuntProgress};
+use duress_hunt::Rate;
+use duress_hunt::{Anomaly, Finding, GRACE, HuntProgress};
 use duress_scenario::Scenario;
 
 use super::cluster::ClusterRunner;
@@ -20,7 +21,8 @@ use crate::hunt::store;
 use crate::program_sim::RunFingerprint;
 use crate::real::pool::lock;
 use crate::real::{Batch, Keep};
-use crate::replay::{Provenance, Rate, ReproHeader, Reproduction, Situation};
+use crate::replay::FixAnswer;
+use crate::replay::{Provenance, ReproHeader, Reproduction, Situation};
 use crate::{Engine, Failure, Interrupt, RunDir};
 
 /// The maximum number of replacements that a report names.
@@ -44,19 +46,6 @@ pub struct FixCheck<'a> {
     pub out: &'a Path,
 }
 
-/// The answer of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FixAnswer {
-    /// A run had the repro's violation, or another one.
-    Broken,
-    /// So many runs passed in the repro's situation that the bug would have shown.
-    Fixed,
-    /// The runs passed in the repro's situation, but the repro has no rate that says how many are enough.
-    Unmeasured,
-    /// Too few runs reached the situation.
-    NotReached,
-}
-
 /// The result of a [`FixCheck`].
 pub struct FixReport {
     /// The answer.
@@ -66,7 +55,7 @@ pub struct FixReport {
     /// Further lines: the triggers that were replaced, and the remedy.
     pub details: Vec<String>,
     /// The violations, each with a new repro. That of the checked repro comes first.
-    pub violations: Vec<FindingRecord>,
+    pub violations: Vec<Finding>,
     /// Whether the repro's own violation has occurred.
     pub still_occurs: bool,
     /// The number of runs.
@@ -103,17 +92,16 @@ impl FixCheck<'_> {
         };
         directory.store_scenario(self.scenario)?;
         directory.make_latest(engine);
-        let mut records: Vec<FindingRecord> = Vec::new();
+        let mut records: Vec<Finding> = Vec::new();
         for (anomaly, scenario, outcome) in &findings.violations {
             if let Some(run) = outcome.run.as_ref().and_then(|name| directory.hunted_run(name)) {
                 RunFingerprint::mark_needed(&run, self.provenance.needed_variables.clone())?;
             }
             let Some(mut record) = self.record(&directory, anomaly, scenario, outcome) else { continue };
             record.runs = if *anomaly == self.anomaly { findings.shown } else { findings.other };
-            let others = records.iter().filter(|earlier| earlier.property == record.property).count();
-            store::write_finding(directory.path(), &mut record, others)?;
             records.push(record);
         }
+        store::write_findings(engine, directory.path(), &mut records)?;
         Ok(self.report(findings, records, began))
     }
 
@@ -158,26 +146,26 @@ impl FixCheck<'_> {
         anomaly: &Anomaly,
         scenario: &Scenario,
         outcome: &RunOutcome,
-    ) -> Option<FindingRecord> {
+    ) -> Option<Finding> {
         let failed = outcome.showing(anomaly)?;
         let run = outcome.run.as_ref().and_then(|name| directory.hunted_run(name));
         let seed = scenario.seed.unwrap_or_default();
-        let mut record = FindingRecord::new(anomaly, seed, failed.class, failed.summary_of(anomaly).into());
-        record.needs_repro = true;
+        let mut record = Finding::new(anomaly, seed, failed.class, failed.summary_of(anomaly).into());
+        record.seed_repeats = false;
         record.remarks = vec!["It is a run near another repro, and was not shrunk.".into()];
         record.schedule = describe_schedule(scenario);
         let mut header = ReproHeader::new(anomaly.clone(), run.as_ref(), self.provenance.checkout.clone());
         let target = self.reproduction().target;
         header.reproduction = outcome.reproduction(None).map(|own| Reproduction { target, ..own });
-        record.repro = header.with_scenario(&record.remarks, scenario);
+        record.repro = header.to_repro(&record, scenario);
         if let Some(run) = run {
             explain(&mut record, &run, outcome);
-            record.local.run = Some(PathBuf::from(run.path()));
+            record.run = Some(PathBuf::from(run.path()));
         }
         Some(record)
     }
 
-    fn report(&self, findings: &Findings, violations: Vec<FindingRecord>, began: Instant) -> FixReport {
+    fn report(&self, findings: &Findings, violations: Vec<Finding>, began: Instant) -> FixReport {
         let rate = self.reproduction().rate.filter(|rate| rate.runs_for_a_fix().is_some());
         let answer = FixAnswer::of(findings, rate);
         let (summary, remedy) = match self.goal {

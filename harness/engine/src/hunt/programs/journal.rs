@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 
+use duress_core::migration::hunts::upgrade_journal_line;
 use duress_core::seed::Seed;
 use duress_hunt::Purpose;
 use duress_scenario::Scenario;
@@ -63,8 +64,9 @@ impl Journal {
         if bytes.last().is_some_and(|last| *last != b'\n') {
             file.write_all(b"\n")?;
         }
-        let lines =
-            bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<JournalLine>(line).ok());
+        let lines = bytes
+            .split(|byte| *byte == b'\n')
+            .filter_map(|line| crate::files::parse_upgraded::<JournalLine>(line, upgrade_journal_line).ok());
         let outcomes = lines.filter(|line| !line.outcome.is_infrastructure()).map(|line| (line.trial, line.outcome));
         Ok(Journal { file: Some(file), outcomes: outcomes.collect() })
     }

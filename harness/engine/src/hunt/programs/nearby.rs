@@ -7,6 +7,7 @@ use std::time::Duration;
 use duress_checker_api::Class;
 use duress_core::plugin::PluginCatalog;
 use duress_fault::{ProgramEvent, TimedFault, Trigger};
+use duress_hunt::Rate;
 use duress_hunt::{Anomaly, FailedCheck, Neighbour, Property, remove_known};
 use duress_scenario::{Faults, Scenario};
 
@@ -15,7 +16,7 @@ use super::pin::{schedule, whole_millis};
 use super::races::preemption_mut;
 use super::swarm::{script, validated};
 use crate::check::known_findings;
-use crate::replay::{Rate, Situation};
+use crate::replay::Situation;
 
 /// The time that is added after the last fault, because a repro ends at its violation.
 const EXTRA_TIME: Duration = Duration::from_secs(2);

@@ -9,6 +9,7 @@ use duress_checker_api::{Class, Decision};
 use duress_core::history::{Event, EventKind, Outcome};
 use duress_fault::Kind;
 use duress_health::excused_exits;
+use duress_hunt::Rate;
 use duress_hunt::guided::{Moment, Recipe};
 use duress_hunt::{Anomaly, FailedCheck, KeptRun, Origin, RunResult, Undecided};
 use duress_scenario::Scenario;
@@ -21,7 +22,7 @@ use super::features::RunFeatures;
 use super::pin::{Injection, injections, pinned, schedule};
 use crate::check::failed_checks;
 use crate::program_sim::{BlockCoverage, SimulationRecord};
-use crate::replay::{Rate, Reproduction, Situation, idle_faults};
+use crate::replay::{Reproduction, Situation, idle_faults};
 
 /// A run is starved if fewer than one in this many operations succeed.
 const STARVED_RATIO: u64 = 4;

@@ -8,6 +8,7 @@ use std::sync::Mutex;
 
 use duress_core::plugin::PluginCatalog;
 use duress_fault::Trigger;
+use duress_hunt::Rate;
 use duress_hunt::{Anomaly, Purpose};
 use duress_scenario::{Faults, Scenario};
 
@@ -16,7 +17,7 @@ use super::outcome::RunOutcome;
 use super::replacements;
 use super::trials::{IsOverdue, Runner};
 use crate::real::pool::{self, lock};
-use crate::replay::{Rate, Reproduction};
+use crate::replay::Reproduction;
 
 /// Without a rate: the numbers of simulated and of real runs that must pass, and the number of misses that end the test.
 const UNMEASURED_RUNS: u32 = 8;

@@ -8,13 +8,14 @@ use duress_scenario::Scenario;
 
 use super::cluster::ClusterRunner;
 use super::executor::ProgramExecutor;
-use super::fix_check::{FixAnswer, FixCheck, describe_answer};
+use super::fix_check::{FixCheck, describe_answer};
 use super::probe::{Findings, Goal, Probe};
 use super::regressions::{Context, StoredRepro, identifier};
 use super::trials::Runner;
 use crate::hunt::HuntEvent;
 use crate::hunt::executor::HuntExecutor;
 use crate::real::pool::lock;
+use crate::replay::FixAnswer;
 use crate::replay::Reproduction;
 
 impl ProgramExecutor<'_> {

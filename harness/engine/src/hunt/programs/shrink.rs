@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 
 use duress_checker_api::Class;
 use duress_core::plugin::PluginCatalog;
+use duress_hunt::Rate;
 use duress_hunt::reduce::Reducer;
 use duress_hunt::{Anomaly, FailedCheck, GRACE, Purpose};
 use duress_scenario::{Scenario, Target};
@@ -33,7 +34,6 @@ use super::outcome::RunOutcome;
 use super::swarm::validated;
 use super::trials::Trials;
 use crate::real::pool::{self, lock};
-use crate::replay::Rate;
 
 /// The amount by which the time between the last heal and the end may vary without a change to the schedule.
 const QUIET_TOLERANCE: Duration = Duration::from_millis(100);

@@ -52,7 +52,7 @@ impl ActiveRun<'_> {
             FaultCommand::Fault(event) => return self.fault_event(event),
             FaultCommand::Details(fact) => return self.record(EventKind::Fact(fact)),
             FaultCommand::Evidence(evidence) => return self.record(EventKind::Evidence(evidence)),
-            FaultCommand::Abandoned { kind } => return self.s.coverage.count(kind, "nobody", "not injected"),
+            FaultCommand::Abandoned { kind } => return self.s.coverage.count(kind, "no match", "not injected"),
             // Schedules with traps are refused.
             FaultCommand::SetTrap { .. } | FaultCommand::ClearTrap { .. } => return,
             FaultCommand::Start { node } => return self.start_node(node as u16),

@@ -132,7 +132,7 @@ impl ActiveRun<'_> {
             return;
         }
         let role = self.status(usize::from(node)).map_or("node", |status| role_name(status.role));
-        self.s.coverage.count("died of want of memory", role, "");
+        self.s.coverage.count("out-of-memory kill", role, "");
         self.kill(node, Death::Killed);
         let state = &mut self.s.nodes[usize::from(node)];
         state.halted = true;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duress_engine::hunt::output::CoverageRow;
+use duress_engine::hunt::CoverageRow;
 
 /// Maximum number of untested situations that are named.
 const MAX_LISTED: usize = 5;
@@ -21,8 +21,8 @@ pub fn matrices(situations: &[CoverageRow]) -> Vec<Vec<Vec<String>>> {
         _ => 0,
     };
     let mut groups: BTreeMap<u8, Rows<'_>> = BTreeMap::new();
-    for CoverageRow { what, whom, when, count, .. } in situations {
-        groups.entry(group(what)).or_default().entry((what, whom)).or_default().insert(when, *count);
+    for CoverageRow { event, role, state, count, .. } in situations {
+        groups.entry(group(event)).or_default().entry((event, role)).or_default().insert(state, *count);
     }
     let matrix = |rows: &Rows<'_>| {
         let columns: BTreeSet<&str> = rows.values().flat_map(|row| row.keys().copied()).collect();
@@ -31,21 +31,11 @@ pub fn matrices(situations: &[CoverageRow]) -> Vec<Vec<Vec<String>>> {
         let mut matrix = vec![headings.collect()];
         for ((fault, role), row) in rows {
             let cells = columns.iter().map(|column| row.get(column).map_or_else(|| "-".into(), |n| n.to_string()));
-            matrix.push([label(fault).to_owned(), label(role).to_owned()].into_iter().chain(cells).collect());
+            matrix.push([fault, role].map(ToString::to_string).into_iter().chain(cells).collect());
         }
         matrix
     };
     groups.values().map(matrix).collect()
-}
-
-/// The displayed name of an event or a role. JSON keeps the recorded name.
-fn label(name: &str) -> &str {
-    match name {
-        "nobody" => "no match",
-        "died of want of memory" => "out-of-memory kill",
-        "in flight lost" => "messages lost",
-        _ => name,
-    }
 }
 
 /// A sentence about the situations that were never tested, if there are any.
@@ -57,11 +47,11 @@ pub fn untested(situations: &[CoverageRow]) -> Option<String> {
 }
 
 /// Describes a situation, as in `leader isolated during an election`.
-fn describe(CoverageRow { what: fault, whom: role, when: state, .. }: &CoverageRow) -> String {
+fn describe(CoverageRow { event: fault, role, state, .. }: &CoverageRow) -> String {
     match fault.as_str() {
         "isolated" => format!("{role} isolated {state}"),
         "restart" => format!("restart {state}"),
-        _ => format!("{} of {role} {state}", label(fault)),
+        _ => format!("{fault} of {role} {state}"),
     }
 }
 

@@ -50,7 +50,7 @@ pub struct HtmlReport<'a> {
     /// Runs that have their own reports.
     pub listed: Vec<ListedRun>,
     /// The findings of a hunt.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<FindingSection>,
     /// Progress curves.
     pub curves: Vec<Curve>,
     /// Messages between nodes, as a drawing of [`crate::diagram`].
@@ -80,7 +80,7 @@ pub struct ListedRun {
 
 /// A violation that a hunt found.
 #[derive(Clone, Debug, Default)]
-pub struct Finding {
+pub struct FindingSection {
     /// The violated property.
     pub property: String,
     /// A one-sentence summary.
@@ -234,7 +234,7 @@ impl HtmlReport<'_> {
     }
 }
 
-/// The diagrams of a report's counterexample, for [`Finding::operations`].
+/// The diagrams of a report's counterexample, for [`FindingSection::operations`].
 pub fn counterexample_diagrams(report: &Report, run: &Run<'_>) -> String {
     finish(checks::diagrams(report, Some(&run.into())))
 }

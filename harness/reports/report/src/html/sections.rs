@@ -4,7 +4,7 @@ use maud::{Markup, PreEscaped, html};
 
 use super::chart::Chart;
 use super::chart::rates::round_width;
-use super::{Curve, Finding, ListedRun};
+use super::{Curve, FindingSection, ListedRun};
 use crate::markup::{finish, px, script_data};
 
 /// Renders the steps of a counterexample, keeping any leading numbers.
@@ -43,7 +43,7 @@ pub(super) fn explanation(lines: &[String]) -> Markup {
     html! { ul.explanation { @for line in lines { li { (line) } } } }
 }
 
-pub(super) fn finding(finding: &Finding) -> Markup {
+pub(super) fn finding(finding: &FindingSection) -> Markup {
     html! {
         section.finding {
             h2 { "Counterexample: " (finding.property) }

@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use duress_core::migration;
 use duress_engine::fingerprint::FileRecorder;
 use duress_engine::output::{self, OutputKind};
 use duress_engine::{Engine, Failure};
@@ -161,16 +162,12 @@ pub fn read(path: &Path) -> Result<ShardResult, Failure> {
     }
     let invalid = |problem: String| Failure::Usage(format!("{}: {problem}", path.display()));
     let bytes = read_bounded(path).map_err(|e| Failure::Usage(format!("cannot read {}: {e}", path.display())))?;
-    let parsed = serde_json::from_slice::<ShardResult>(&bytes);
-    let version = match &parsed {
-        Ok(state) => Some(state.version),
-        Err(_) => serde_json::from_slice::<Header>(&bytes).map_err(|e| invalid(e.to_string()))?.duress_shard,
-    };
-    match version {
-        Some(VERSION) => {}
+    let parsed = match serde_json::from_slice::<Header>(&bytes).map_err(|e| invalid(e.to_string()))?.duress_shard {
+        Some(VERSION) => serde_json::from_slice::<ShardResult>(&bytes),
+        Some(1..VERSION) => duress_engine::files::parse_upgraded(&bytes, migration::hunts::upgrade_shard),
         Some(other) => return Err(invalid(format!("duress_shard: version {other} is not supported, only {VERSION}"))),
         None => return Err(invalid("not the result file of a shard: the field `duress_shard` is missing".into())),
-    }
+    };
     let state = parsed.map_err(|e| invalid(e.to_string()))?;
     state.validate().map_err(invalid).map(|()| state)
 }

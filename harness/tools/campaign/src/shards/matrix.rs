@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use duress_checker_api::{Tally, Verdict};
-use duress_hunt::FindingRecord;
+use duress_hunt::Finding;
 use duress_validate::matrix::{Axis, MAX_CELLS};
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +34,8 @@ pub struct CellResult {
     /// The median latencies of reads and writes and the longest outage, in milliseconds.
     pub costs_ms: Option<[f64; 3]>,
     /// The findings of a simulated combination.
-    pub findings: Vec<FindingRecord>,
+    #[serde(with = "duress_hunt::stored_findings")]
+    pub findings: Vec<Finding>,
 }
 
 impl CellResult {

@@ -11,7 +11,7 @@ use crate::shards::shard::Shard;
 use crate::shards::suite::SuiteResult;
 
 /// The version of the file format. It changes when a field is removed or changes its meaning.
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 2;
 
 /// The state of one shard.
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -1,7 +1,6 @@
 //! Converts the results of each kind of validation to its output.
 
 use duress_core::plugin::Rule;
-use duress_engine::hunt::output::FindingRow;
 
 use super::{
     BoundaryRow, CellRow, CostRow, LevelRow, PropertyRow, RealRunRow, RuleRow, TrialRow, ValidateDetails,
@@ -15,7 +14,7 @@ use crate::{PropertyResult, RealRun, SafetyVerdict, Trial};
 
 impl ValidateOutput {
     fn new(safety: SafetyVerdict, summary: String, details: ValidateDetails) -> ValidateOutput {
-        ValidateOutput { verdict: safety.verdict(), came: safety.label().into(), summary, report: None, details }
+        ValidateOutput { verdict: safety.verdict(), safety: safety.label().into(), summary, report: None, details }
     }
 }
 
@@ -29,8 +28,8 @@ impl From<&Assessment> for ValidateOutput {
         };
         let level = |level: &LevelMeasurement| LevelRow {
             level: level.level.clone(),
-            kept: level.met,
-            words: level.summary.clone(),
+            met: level.met,
+            summary: level.summary.clone(),
         };
         let details = ValidateDetails {
             rules: Some(assessment.rules.iter().map(rule).collect()),
@@ -47,8 +46,8 @@ impl From<&Matrix> for ValidateOutput {
     fn from(matrix: &Matrix) -> ValidateOutput {
         let row = |cell: &Cell| CellRow {
             settings: matrix.axes.iter().map(|axis| axis.name.clone()).zip(cell.settings.clone()).collect(),
-            came: cell.label().into(),
-            words: cell.summary(),
+            safety: cell.label().into(),
+            summary: cell.summary(),
             costs: cell.costs().map(|costs| CostRow {
                 read_ms: costs.read_ms,
                 change_ms: costs.write_ms,
@@ -67,7 +66,7 @@ impl From<&Boundary> for ValidateOutput {
         let details = ValidateDetails {
             key: Some(boundary.key.clone()),
             safe: Some(boundary.safe.clone()),
-            broken: Some(boundary.unsafe_value.clone()),
+            unsafe_value: Some(boundary.unsafe_value.clone()),
             tried: Some(boundary.tried.iter().map(row).collect()),
             ..ValidateDetails::default()
         };
@@ -78,14 +77,14 @@ impl From<&Boundary> for ValidateOutput {
 impl From<&Trial> for TrialRow {
     fn from(trial: &Trial) -> TrialRow {
         let row = |PropertyResult { name, held, summary }| {
-            let finding = trial.findings.iter().find(|finding| finding.property.name() == name).map(FindingRow::from);
-            PropertyRow { name, kept: held, words: summary, finding }
+            let finding = trial.findings.iter().find(|finding| finding.property.name() == name).cloned();
+            PropertyRow { name, held, summary, finding }
         };
         TrialRow {
             name: trial.name.clone(),
             runs: trial.totals.runs,
-            came: trial.safety().label().into(),
-            promises: trial.properties().into_iter().map(row).collect(),
+            safety: trial.safety().label().into(),
+            guarantees: trial.properties().into_iter().map(row).collect(),
             doubt: trial.doubt.clone(),
             caveats: trial.caveats.iter().map(|(label, text)| format!("{label}: {text}")).collect(),
             real_runs: (!trial.real_runs.is_empty()).then(|| trial.real_runs.iter().map(RealRunRow::from).collect()),

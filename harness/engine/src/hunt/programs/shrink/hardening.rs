@@ -8,6 +8,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use duress_fault::{ProgramEvent, TimedFault, Trigger, Window};
+use duress_hunt::Rate;
 use duress_hunt::{GRACE, Purpose};
 use duress_program_sim_api::TrapFiring;
 use duress_scenario::{Scenario, Workload};
@@ -19,7 +20,6 @@ use crate::hunt::programs::nearby::{Neighbourhood, remove_site};
 use crate::hunt::programs::outcome::RunOutcome;
 use crate::hunt::programs::pin::schedule;
 use crate::real::pool::{self, lock};
-use crate::replay::Rate;
 
 /// A measurement ends after this many runs for each failing run that it waits for.
 const MAX_RUNS_PER_HIT: u32 = 25;

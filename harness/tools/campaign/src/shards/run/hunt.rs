@@ -65,7 +65,10 @@ impl<'a> HuntShard<'a> {
         let options = &self.request.options;
         let mut totals = Totals { required_runs: options.seeds.filter(|_| options.time.is_none()), ..totals.clone() };
         totals.cursor.take_if(|_| finished);
-        totals.findings.iter_mut().for_each(|finding| _ = finding.history.take_if(|text| text.len() > MAX_HISTORY));
+        totals
+            .findings
+            .iter_mut()
+            .for_each(|finding| _ = finding.history_text.take_if(|text| text.len() > MAX_HISTORY));
         self.file.save(Payload::Hunt(Box::new(totals)), finished)
     }
 

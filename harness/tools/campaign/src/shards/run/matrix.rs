@@ -48,6 +48,6 @@ fn stored(cell: &Cell) -> CellResult {
         summary: cell.summary(),
         runs: trial.map_or(0, |trial| trial.totals.runs),
         costs_ms: cell.costs().map(|costs| [costs.read_ms, costs.write_ms, costs.outage_ms]),
-        findings: trial.iter().flat_map(|trial| &trial.findings).map(|finding| finding.record("")).collect(),
+        findings: trial.iter().flat_map(|trial| &trial.findings).cloned().collect(),
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 /// A fault or other notable event, with its context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Situation {
-    /// The event: `crash`, `partition`, `restart`, ….
+    /// The event: `kill`, `partition`, `restart`, ….
     pub event: &'static str,
     /// The role of the affected node, such as `leader`, or `client` for a client host.
     pub role: &'static str,
@@ -27,7 +27,8 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    pub(crate) fn count(&mut self, event: &'static str, role: &'static str, context: &'static str) {
+    /// Counts one occurrence.
+    pub fn count(&mut self, event: &'static str, role: &'static str, context: &'static str) {
         *self.counts.entry(Situation { event, role, context }).or_default() += 1;
     }
 
@@ -43,7 +44,7 @@ impl Coverage {
         &self.counts
     }
 
-    /// The counts keyed by description, such as `crash: leader during an election`.
+    /// The counts keyed by description, such as `kill: leader during an election`.
     pub fn named(&self) -> BTreeMap<String, u64> {
         self.counts.iter().map(|(situation, count)| (situation.to_string(), *count)).collect()
     }

@@ -28,11 +28,13 @@ pub(super) enum TriggerRow {
         nth: u32,
     },
     Changes {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<String>,
         value: String,
         nth: u32,
     },
     Program {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<String>,
         event: ProgramEvent,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,9 +42,11 @@ pub(super) enum TriggerRow {
         nth: u32,
     },
     Within {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
         since: Option<Box<TriggerRow>>,
         delay: Span,
         event: Box<TriggerRow>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
         timeout: Option<Span>,
     },
 }
