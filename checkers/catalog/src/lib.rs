@@ -1,6 +1,8 @@
 //! The list of built-in checkers, and lookup by name.
 #![warn(missing_docs)]
 
+pub mod detect;
+
 pub mod models;
 
 use std::sync::OnceLock;

@@ -18,7 +18,7 @@ fn main() -> ExitCode {
             // `cargo xtask new target` adds its line above this one.
         ],
         workloads: &[
-            duress_failure_detection::WORKLOADS,
+            duress_textbook_workloads::failure_detection::WORKLOADS,
             duress_watch::WORKLOADS,
             duress_standard_workloads::lease::WORKLOADS,
             duress_standard_workloads::jobs::WORKLOADS,

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use duress_catalog::detect::declare_model;
 use duress_checker_api::isolation::Level;
 use duress_core::seed::Seed;
-use duress_detect::declare_model;
 use duress_engine::{Failure, output};
 use duress_formats::{Format, header_lines, write};
 use duress_synth::{HistoryRequest, Label};

@@ -72,7 +72,7 @@ pub(crate) fn client(args: &InternalArgs) -> Result<ExitCode, Failure> {
 
 /// Runs the node monitor of an external program.
 pub(crate) fn monitor_node(args: &InternalArgs) -> Result<ExitCode, Failure> {
-    with_program_adapter(args, |adapter, config, control| adapter.attend(config, control))
+    with_program_adapter(args, |adapter, config, control| adapter.run_monitor(config, control))
 }
 
 /// Executes one step of an external target on a node's host.

@@ -55,7 +55,7 @@ impl SimRunner {
                 .expect("the target supports simulation");
             adapter.simulated()
         });
-        let nodes = machines.fleet(target.options(), case.seed().derive("target").0, clients);
+        let nodes = machines.nodes(target.options(), case.seed().derive("target").0, clients);
         self.simulator.track_writes(assemble::write_tracker(&case.scenario));
         self.simulator.test_workloads(assemble::self_tests::closing(&self.engine, &case.scenario));
         (&mut self.simulator, nodes, case.plan(clients.policy.timeout))

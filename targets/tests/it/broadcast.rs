@@ -1,8 +1,8 @@
 //! Replica convergence on a lossless network.
 
-use duress_broadcast::Broadcast;
 use duress_core::history::{Function, Op};
 use duress_target_api::Observation;
+use duress_textbook_algorithms::broadcast::Broadcast;
 
 use crate::cluster::Cluster;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use duress_core::history::{Function, Op, Value};
-use duress_election::{Election, Message};
 use duress_target_api::Role;
+use duress_textbook_algorithms::election::{Election, Message};
 
 use crate::cluster::ms;
 

@@ -1,8 +1,8 @@
 //! The erasure codes, under every combination of lost shards.
 
 use duress_core::seed::Seed;
-use duress_storage::Code;
 use duress_textbook_common::Blob;
+use duress_textbook_systems::storage::Code;
 
 /// The number of ways to lose `lost` shards after which the object is restored. No loss may yield a wrong object.
 fn survived(code: &Code, size: usize, lost: u32) -> usize {

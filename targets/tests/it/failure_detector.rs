@@ -1,7 +1,7 @@
 //! The timing of suspicions on a lossless network.
 
 use duress_core::history::{Function, Op, Value};
-use duress_failure_detector::Detector;
+use duress_textbook_algorithms::failure_detector::Detector;
 
 use crate::cluster::{Cluster, ms};
 

@@ -1,6 +1,6 @@
 //! The probability of a double spend, against Rosenfeld's "Analysis of Hashrate-Based Double Spending".
 
-use duress_ledger::attack_succeeds;
+use duress_textbook_systems::ledger::attack_succeeds;
 
 /// Table 1 of the paper, in percent.
 #[test]

@@ -1,9 +1,9 @@
 //! Duplicate calls that arrive immediately, after a restart, or after the client's next call.
 
 use duress_core::history::{Function, Op, Value};
-use duress_rpc::RpcServer;
 use duress_target_api::client::Disposition;
 use duress_target_api::{Reply, RequestOrigin};
+use duress_textbook_algorithms::rpc::RpcServer;
 
 use crate::cluster::Cluster;
 

@@ -6,7 +6,7 @@ use duress_checker_api::{Checker, Report, Run, Settings, Verdict};
 use duress_core::history::{
     Completion, Event, EventKind, FaultEvent, Function, Header, Invocation, Op, Outcome, Process, Stage, Time, Value,
 };
-use duress_failure_detection::Detection;
+use duress_textbook_workloads::failure_detection::Detection;
 
 /// Checks n1's replies, each given as its time in milliseconds and whether it suspects n2.
 fn check(kind: &str, answers: &[(u64, bool)]) -> Report {

@@ -7,6 +7,7 @@ mod collections;
 mod definition;
 mod download;
 mod events;
+pub mod failure_detection;
 mod findings;
 mod jobs;
 mod logical_clocks;

@@ -65,24 +65,15 @@ pub trait MachineAdapter: Send + Sync {
 
     /// The machines as the model checker sees them.
     ///
-    /// # Panics
-    /// If the target does not support model checking. Prefer [`try_explored`](Self::try_explored).
-    #[cfg(feature = "model-check")]
-    fn explored(&self, options: &Opts, facts: &TargetFacts, seed: u64) -> Box<dyn ModelNodes>;
-
-    /// The machines as the model checker sees them.
-    ///
     /// # Errors
     /// If the target does not support model checking.
     #[cfg(feature = "model-check")]
-    fn try_explored(
+    fn explored(
         &self,
         options: &Opts,
         facts: &TargetFacts,
         seed: u64,
-    ) -> Result<Box<dyn ModelNodes>, NotModelCheckable> {
-        Ok(self.explored(options, facts, seed))
-    }
+    ) -> Result<Box<dyn ModelNodes>, NotModelCheckable>;
 
     /// Creates the machines for the simulator.
     fn simulated(&self) -> Box<dyn SimulatedTarget>;
@@ -96,7 +87,7 @@ pub trait MachineAdapter: Send + Sync {
 /// Builds a target's simulated nodes in any configuration, reusing allocations between runs.
 pub trait SimulatedTarget: Send {
     /// Returns the type-erased nodes for a run.
-    fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn ErasedNodes;
+    fn nodes(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn ErasedNodes;
 }
 
 /// Model checking was requested for a target that does not support it.

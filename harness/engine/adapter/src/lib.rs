@@ -18,5 +18,6 @@ pub use capabilities::{MachineAdapter, NotModelCheckable, ScenarioTemplate, Simu
 pub use machines::{Machines, OpaqueMachines};
 #[cfg(feature = "runtime")]
 pub use programs::{
-    HostAddresses, LineReader, LogObserver, MonitorNotice, MonitorReport, NodePlacement, Program, ProgramAdapter,
+    Administrator, ClientLauncher, ExitPolicy, HostAddresses, LineReader, LogObserver, MonitorLauncher, MonitorNotice,
+    MonitorReport, NodeLauncher, NodePlacement, Program, ProgramAdapter,
 };

@@ -58,8 +58,13 @@ impl<P: ModelCheckable> MachineAdapter for Machines<P> {
     }
 
     #[cfg(feature = "model-check")]
-    fn explored(&self, options: &Opts, facts: &TargetFacts, seed: u64) -> Box<dyn ModelNodes> {
-        Box::new(duress_model_check::TypedModelNodes::<P>::new(&P::config(options, seed), facts))
+    fn explored(
+        &self,
+        options: &Opts,
+        facts: &TargetFacts,
+        seed: u64,
+    ) -> Result<Box<dyn ModelNodes>, NotModelCheckable> {
+        Ok(Box::new(duress_model_check::TypedModelNodes::<P>::new(&P::config(options, seed), facts)))
     }
 
     fn simulated(&self) -> Box<dyn SimulatedTarget> {
@@ -91,12 +96,7 @@ impl<P: Protocol> MachineAdapter for OpaqueMachines<P> {
     }
 
     #[cfg(feature = "model-check")]
-    fn explored(&self, options: &Opts, facts: &TargetFacts, seed: u64) -> Box<dyn ModelNodes> {
-        self.try_explored(options, facts, seed).unwrap_or_else(|error| panic!("{error}"))
-    }
-
-    #[cfg(feature = "model-check")]
-    fn try_explored(&self, _: &Opts, _: &TargetFacts, _: u64) -> Result<Box<dyn ModelNodes>, NotModelCheckable> {
+    fn explored(&self, _: &Opts, _: &TargetFacts, _: u64) -> Result<Box<dyn ModelNodes>, NotModelCheckable> {
         Err(NotModelCheckable { target: P::target().name() })
     }
 
@@ -120,7 +120,7 @@ struct NodeCache<P: Protocol> {
 }
 
 impl<P: Protocol> SimulatedTarget for NodeCache<P> {
-    fn fleet(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn ErasedNodes {
+    fn nodes(&mut self, options: &Opts, seed: u64, clients: Clients) -> &mut dyn ErasedNodes {
         let config = P::config(options, seed);
         match &mut self.last {
             Some(nodes) => {

@@ -1,9 +1,9 @@
 //! Refuses options that the reader or the chosen checkers would not obey.
 
+use duress_catalog::detect::{checks_levels, has_option};
 use duress_checker_api::isolation::{KeyOrder, Levels};
 use duress_checker_api::{Checker, Settings};
 use duress_core::history::{FailureSemantics, Format, Imported, NilRead};
-use duress_detect::{checks_levels, has_option};
 use duress_formats::{Keys, Order};
 
 use crate::{Error, ReadOptions};

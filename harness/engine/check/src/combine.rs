@@ -1,8 +1,8 @@
 //! Combines the reports of several inferred models into one.
 
+use duress_catalog::detect::ModelInference;
 use duress_catalog::models;
 use duress_checker_api::{Class, Report, Verdict};
-use duress_detect::ModelInference;
 
 use crate::ModelCheck;
 

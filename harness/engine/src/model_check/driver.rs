@@ -29,7 +29,7 @@ impl ModelCheck {
         let Some(adapter) = engine.target_of(scenario)?.machines() else {
             return Err(Failure::Usage(format!("the {} target does not support model checking", target.kind())));
         };
-        let machines = adapter.try_explored(target.options(), target.facts(), scenario.seed.unwrap_or_default());
+        let machines = adapter.explored(target.options(), target.facts(), scenario.seed.unwrap_or_default());
         let machines = machines.map_err(|error| Failure::Usage(error.to_string()))?;
         let bounds = options.bounds(&workload, target)?;
         let threads = options.threads.unwrap_or_else(cores);
@@ -114,8 +114,7 @@ pub fn check_small_cluster(
     let fewer = (2..own.min(4)).rev().filter_map(|nodes| scenario.target.with_nodes(nodes));
     let sizes = Some(scenario.target.clone()).filter(|_| own <= 3).into_iter().chain(fewer);
     for target in sizes {
-        let machines =
-            adapter.try_explored(target.options(), target.facts(), scenario.seed.unwrap_or_default()).ok()?;
+        let machines = adapter.explored(target.options(), target.facts(), scenario.seed.unwrap_or_default()).ok()?;
         let bounds = Bounds { timeouts: 1, terms: 4, in_flight: 2, warm: true, ..Bounds::new(&small, 2) };
         let left = time.saturating_sub(started.elapsed());
         let search = SearchLimits { threads, max_states: 1_000_000, time: left.min(time / 2) };

@@ -119,8 +119,8 @@ impl Target for ExternalTarget {
     ) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
-        let program = self.adapter.incarnation(&self.options, &self.placement(hosts, node, data_dir), state);
-        let Program { program, args, mut env, working_dir, attendant: monitor, stop, stops_within, contained } =
+        let program = self.adapter.node(&self.options, &self.placement(hosts, node, data_dir), state);
+        let Program { program, args, mut env, working_dir, monitor, stop, stops_within, contained } =
             program.map_err(TargetError)?;
         let stop = GracefulStop { signal: stop, timeout: stops_within };
         let observer = self.adapter.observer(&monitor).map_err(TargetError)?.map(|observer| {
@@ -139,7 +139,7 @@ impl Target for ExternalTarget {
         );
         let (adapter, monitor_args) = (self.adapter, self.internal_args("attend", &monitor));
         let function = (!adapter.monitor_needs_host(&monitor))
-            .then(|| Box::new(move |control| adapter.attend(monitor, control)) as MonitorFunction);
+            .then(|| Box::new(move |control| adapter.run_monitor(monitor, control)) as MonitorFunction);
         let monitor = Some(MonitorPlan { args: monitor_args, function });
         let (program, args) = match contained {
             Some(config) => (None, self.internal_args("contained", &config)),
@@ -230,8 +230,7 @@ impl Target for ExternalTarget {
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
-        let config =
-            self.adapter.workload_clients(&self.options, &hosts, self.serving, &self.workloads).map_err(TargetError)?;
+        let config = self.adapter.clients(&self.options, &hosts, self.serving, &self.workloads).map_err(TargetError)?;
         Ok(ProcessPlan::this_program(self.internal_args("clients", &config)))
     }
 

@@ -17,7 +17,7 @@ use crate::control::Availability;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn examine(clients: &Arc<Clients>) -> Availability {
-    let members = clients.cluster.serving_members();
+    let members = clients.cluster.members.serving();
     let answers = if clients.can_probe { Some(any_answers(clients, &members).await) } else { None };
     Availability { members: members.len(), connected: most_connected(&clients.cluster, &members), answers }
 }
@@ -39,7 +39,7 @@ async fn any_answers(clients: &Arc<Clients>, nodes: &[usize]) -> bool {
         }
         false
     };
-    let has_answer = timeout(clients.cluster.scaled(REPLY_TIMEOUT), first_success).await.unwrap_or(false);
+    let has_answer = timeout(clients.cluster.timeouts.scaled(REPLY_TIMEOUT), first_success).await.unwrap_or(false);
     // The others end at the clients' own timeout.
     probes.detach_all();
     has_answer

@@ -94,9 +94,9 @@ impl Clients {
 
     /// Like [`perform`](Clients::perform), and also returns the extra fields of the reply.
     async fn perform_with_fields(&self, session: &mut Session, op: Op) -> (Completion, Option<Value>) {
-        self.cluster.avoid_non_members(session);
+        self.cluster.members.avoid_non_members(session);
         let began = Instant::now();
-        let invocation = session.invocation(op.clone(), &self.cluster.client_names, &self.cluster.node_names);
+        let invocation = session.invocation(op.clone(), &self.cluster.client_hosts.names, &self.cluster.node_names);
         self.track(EventKind::Invoke(invocation), |event| self.recorder.record(event));
         let (completion, fields) = self.call_with_fields(session, op).await;
         if let Some(error) = &completion.error {
@@ -120,7 +120,7 @@ impl Clients {
     /// Records the generator's failure, if it has failed.
     pub(crate) fn record_generator_failure(&self, generator: &SharedGenerator) {
         if let Some(reason) = generator.lock().failure() {
-            let (node, value) = (self.cluster.client_names[0].clone(), reason.as_str().into());
+            let (node, value) = (self.cluster.client_hosts.names[0].clone(), reason.as_str().into());
             self.recorder.record(EventKind::Fact(Fact { node, what: GENERATOR_FAILED.into(), value }));
         }
     }
@@ -131,7 +131,7 @@ impl Clients {
     }
 
     async fn call_with_fields(&self, session: &mut Session, op: Op) -> (Completion, Option<Value>) {
-        self.cluster.wait_for_client_host(session.client).await;
+        self.cluster.client_hosts.wait_until_up(session.client).await;
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (done, end) = oneshot::channel();
         session.begin();
@@ -139,7 +139,7 @@ impl Clients {
         self.calls
             .lock()
             .insert(call, PendingCall { op: op.clone(), since: Instant::now(), client: session.client, done });
-        self.cluster.send_to_client(session.client, frame);
+        self.cluster.client_hosts.send(session.client, frame);
         let is_read = op.f.is_read() || op.name() == "pending";
         let timeout = self.call_timeout + if is_read { self.cluster.target.paging_time() } else { Duration::ZERO };
         let mut done = match tokio::time::timeout(timeout, end).await {
@@ -170,7 +170,7 @@ impl Clients {
                     let client = self.calls.lock().get(&call).map(|waiting| waiting.client);
                     if let Some(client) = client {
                         let refused = self.resource.lock().write(ResourceWrite { lock: name, token }).err();
-                        self.cluster.send_to_client(client, self.cluster.target.resource_answer(call, refused));
+                        self.cluster.client_hosts.send(client, self.cluster.target.resource_answer(call, refused));
                     }
                 }
                 Err(e) => tracing::warn!("malformed message from a client host: {e}"),

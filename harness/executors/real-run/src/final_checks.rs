@@ -31,11 +31,11 @@ pub(crate) async fn run_final_checks(cluster: &Arc<Cluster>) {
 
 /// Repeats a check on all members at once, until it passes or a round that began after the time limit has failed.
 async fn last_round(cluster: &Arc<Cluster>, check: &FinalCheckPlan) -> Vec<(usize, StepResult)> {
-    let deadline = Instant::now() + cluster.scaled(check.timeout);
+    let deadline = Instant::now() + cluster.timeouts.scaled(check.timeout);
     loop {
         let is_last = Instant::now() >= deadline;
         let mut running = JoinSet::new();
-        for node in cluster.serving_members() {
+        for node in cluster.members.serving() {
             let request = cluster.step_request(Step::FinalCheck(check.name.clone()), node, check.timeout);
             let cluster = cluster.clone();
             running.spawn(async move { (node, cluster.run_step(&request).await) });

@@ -83,7 +83,7 @@ impl ControlHandler {
                     let _ = reply.send(handler.main.elapsed());
                 }
                 ControlRequest::TimeoutScale(reply) => {
-                    let _ = reply.send(handler.cluster.timeout_scale);
+                    let _ = reply.send(handler.cluster.timeouts.scale);
                 }
                 ControlRequest::Invoke { op, session_name, client, node, reply } => {
                     let new = || Arc::new(tokio::sync::Mutex::new(handler.clients.sessions().open(0, 0)));
@@ -184,7 +184,7 @@ impl ControlHandler {
             self.cluster.site.links().map_err(|unsupported| unsupported.to_string())?;
         }
         if needs_disk(fault)
-            && let Some(reason) = &self.cluster.mount_error
+            && let Some(reason) = &self.cluster.disks.mount_error
         {
             return Err(format!("this cluster does not support disk faults: {reason}"));
         }
@@ -205,7 +205,7 @@ impl ControlHandler {
                 return FaultEvidence { number, proven, what };
             }
             // An action or a membership change has time limits of its own.
-            if began.elapsed() > self.cluster.scaled(EVIDENCE_TIMEOUT) && !self.nemesis.is_task_busy(number) {
+            if began.elapsed() > self.cluster.timeouts.scaled(EVIDENCE_TIMEOUT) && !self.nemesis.is_task_busy(number) {
                 return FaultEvidence { number, proven: false, what: "timed out waiting for evidence".into() };
             }
             tokio::time::sleep(EVIDENCE_POLL_INTERVAL).await;
@@ -231,7 +231,7 @@ impl ControlHandler {
             LiveNodeStatus {
                 name: name.clone(),
                 address: self.cluster.site.address(name),
-                state: match self.cluster.node_index(name).map(|node| self.cluster.member_status(node)) {
+                state: match self.cluster.node_index(name).map(|node| self.cluster.members.status(node)) {
                     Some(MemberStatus::Absent) => LiveNodeStatus::ABSENT.into(),
                     _ => self.cluster.process_state(name).to_string(),
                 },
@@ -282,7 +282,7 @@ impl ControlHandler {
             if let Some(exit) = process.wait(PROGRAM_POLL_INTERVAL).map_err(|e| e.to_string())? {
                 return Ok((exit.0, log));
             }
-            if began.elapsed() >= self.cluster.scaled(PROGRAM_TIMEOUT)
+            if began.elapsed() >= self.cluster.timeouts.scaled(PROGRAM_TIMEOUT)
                 || is_cancelled()
                 || self.stopping.load(Ordering::Relaxed)
             {

@@ -13,6 +13,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::capabilities::is_simulated;
 use crate::clients::{Clients, SharedGenerator};
+use crate::cluster::last_polls;
+use crate::cluster::log_errors;
+use crate::cluster::private_tmp;
+use crate::cluster::quiet;
 use crate::cluster::{Cluster, MemberStatus, STACKS_TIME};
 use crate::commands::Commands;
 use crate::error::LogTail;
@@ -159,7 +163,7 @@ impl Driver<'_> {
         let ready = async {
             for node in cluster.start_order() {
                 cluster.start_waiting_nodes(false)?;
-                cluster.wait_ready(node, cluster.ready_timeout).await?;
+                cluster.wait_ready(node, cluster.timeouts.ready).await?;
             }
             Ok::<_, RunError>(())
         };
@@ -178,17 +182,17 @@ impl Driver<'_> {
         if cluster.site.links().is_ok() {
             nemesis.check_network().await?;
         }
-        let nodes = cluster.serving_members();
-        match unless_stopped(stop, wait_until_serving(clients, &nodes, cluster.ready_timeout, Any)).await {
+        let nodes = cluster.members.serving();
+        match unless_stopped(stop, wait_until_serving(clients, &nodes, cluster.timeouts.ready, Any)).await {
             None => return Ok(Milestone::Interrupted),
             Some(false) => {
-                let (last, log) = (clients.last_error(), cluster.client_log(0));
+                let (last, log) = (clients.last_error(), cluster.client_hosts.log(0));
                 return Err(RunError::NeverServed {
-                    within: cluster.ready_timeout,
+                    within: cluster.timeouts.ready,
                     last,
                     end: LogTail::read(&log),
                     log,
-                    note: cluster.hidden_socket_note(),
+                    note: private_tmp::hidden_socket_note(&cluster),
                 });
             }
             Some(true) => summary.serving = began.elapsed(),
@@ -252,7 +256,7 @@ impl Driver<'_> {
                 unless_stopped(&mut self.stop, main.join_slots()).await.map(|()| Milestone::Drained)
             }
             Task::Probe { mut nodes, timeout } => {
-                nodes.retain(|node| self.cluster.is_member(*node));
+                nodes.retain(|node| self.cluster.members.contains(*node));
                 let probes = async {
                     self.cluster.wait_for_delayed_starts().await;
                     wait_until_serving(&self.clients, &nodes, timeout, All).await
@@ -269,8 +273,8 @@ impl Driver<'_> {
                     let agree = wait_for_replicas(self.plan, &self.cluster, timeout).await;
                     // The final reads can end a loop, so they come later. Idle time is cheap only in the simulator.
                     if is_simulated(self.backend) {
-                        let logs = tasks::boxed(self.cluster.watch_for_retry_loops(timeout));
-                        let work = tasks::boxed(self.cluster.watch_for_heavy_work(timeout));
+                        let logs = tasks::boxed(log_errors::watch_for_retry_loops(&self.cluster, timeout));
+                        let work = tasks::boxed(quiet::watch_for_heavy_work(&self.cluster, timeout));
                         let (keeps_logging, keeps_working) = tokio::join!(logs, work);
                         if keeps_logging || keeps_working {
                             return Milestone::ViolationFound;
@@ -297,7 +301,7 @@ impl Driver<'_> {
                     tasks::boxed(run_final_checks(&self.cluster)).await;
                     tasks::boxed(closing::run(clients, generator, config, is_current, self.began)).await;
                     tasks::boxed(self.cluster.wait_for_crash_loops()).await;
-                    tasks::boxed(self.cluster.await_last_polls(self.plan.config.recovery)).await;
+                    tasks::boxed(last_polls::await_last_polls(&self.cluster, self.plan.config.recovery)).await;
                 };
                 unless_stopped(&mut self.stop, reads).await.map(|()| Milestone::ReadBackOver)
             }
@@ -308,7 +312,7 @@ impl Driver<'_> {
 
     async fn run_workload(&mut self, main: &mut MainPhase) -> Milestone {
         if is_simulated(self.backend) {
-            self.cluster.begin_healthy_work();
+            quiet::begin_healthy_work(&self.cluster);
         }
         let round = self.lifecycle.round();
         let over = self.cluster.scheduler.begin(self.plan.rounds.duration(round));
@@ -366,10 +370,12 @@ impl Driver<'_> {
 
     async fn heal(&mut self, main: &mut MainPhase, quorum_first: bool) -> Result<Milestone, RunError> {
         // A quorum is defined only while the membership is known and no task may restart a node.
-        let is_known = |node| self.cluster.member_status(node) != MemberStatus::Unconfirmed;
-        let quorum_first = quorum_first && !self.nemesis.has_tasks() && (0..self.cluster.serving_nodes).all(is_known);
+        let is_known = |node| self.cluster.members.status(node) != MemberStatus::Unconfirmed;
+        let quorum_first =
+            quorum_first && !self.nemesis.has_tasks() && (0..self.cluster.members.serving_nodes).all(is_known);
         // A node that has lost data need not count towards a quorum.
-        let quorum_first = quorum_first && !(0..self.cluster.serving_nodes).any(|n| self.cluster.has_data_fault(n));
+        let quorum_first =
+            quorum_first && !(0..self.cluster.members.serving_nodes).any(|n| self.cluster.has_data_fault(n));
         // This precedes all heals, so that the nodes outside the quorum are never reachable in between.
         self.nemesis.end_main_phase(quorum_first).await;
         main.halt();

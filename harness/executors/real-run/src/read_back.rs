@@ -167,10 +167,10 @@ pub(crate) async fn wait_for_replicas(plan: &RunPlan, cluster: &Cluster, timeout
     if !cluster.target.has_log() {
         return true;
     }
-    let timeout = cluster.scaled(timeout);
+    let timeout = cluster.timeouts.scaled(timeout);
     // Nodes report periodically. Earlier reports can agree because they all predate the last write.
     let since = std::time::Instant::now();
-    let reports = || cluster.serving_members().into_iter().map(move |node| cluster.report_after(node, since));
+    let reports = || cluster.members.serving().into_iter().map(move |node| cluster.report_after(node, since));
     let agreement = async {
         while !logs_agree(reports().map(|report| report.map(|report| (report.index, report.digest)))) {
             sleep(CONVERGENCE_POLL_INTERVAL).await;

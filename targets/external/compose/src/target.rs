@@ -6,6 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_adapter::{Administrator, ClientLauncher, ExitPolicy, MonitorLauncher, NodeLauncher};
 use duress_adapter::{HostAddresses, LogObserver, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_clients::clients_with_ports;
 use duress_clients::placeholders::{Addressing, NodePlaceholders};
@@ -106,12 +107,8 @@ impl TargetAdapter for Compose {
     }
 }
 
-impl ProgramAdapter for Compose {
-    fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
-        self.incarnation(options, placement, &NodeState::default())
-    }
-
-    fn incarnation(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String> {
+impl NodeLauncher for Compose {
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String> {
         let mut layout = ComposeLayout::runnable(options)?;
         layout.release = if state.is_previous_release { Release::Previous } else { Release::Current };
         let (node, service) = (&layout.nodes[placement.node], layout.service(placement.node));
@@ -161,7 +158,7 @@ impl ProgramAdapter for Compose {
             args: Vec::new(),
             env: launch.variables(),
             working_dir: placement.data.into(),
-            attendant: to_json(watch)?,
+            monitor: to_json(watch)?,
             stop: service.stop_signal.unwrap_or(Signal::SIGTERM) as i32,
             stops_within: service.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD),
             contained: Some(to_json(launch)?),
@@ -177,18 +174,101 @@ impl ProgramAdapter for Compose {
         ComposeLayout::runnable(options).ok()?.rollout()
     }
 
+    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, String> {
+        let layout = ComposeLayout::runnable(options)?;
+        storage::check_sources(&layout)?;
+        Ok(specs::containers(&layout))
+    }
+
+    fn initializes_once(&self, _options: &Opts) -> bool {
+        true
+    }
+
+    fn contained(&self, config: Json, image: Option<String>) -> String {
+        let Some(image) = image else { return "the node has no image".into() };
+        let Err(error) = from_json::<Launch>(config).and_then(|launch| launch.run(&image));
+        error
+    }
+}
+
+impl ExitPolicy for Compose {
     fn restart_policy(&self, options: &Opts, node: &Host) -> Option<RestartPolicy> {
         let layout = ComposeLayout::runnable(options).ok()?;
         layout.restart_policy(layout.nodes.iter().position(|one| one.name == *node)?)
     }
 
-    /// Clients, name servers and routes to static addresses keep the addresses that they were started with.
-    fn allows_new_addresses(&self, options: &Opts) -> bool {
-        let Ok(layout) = ComposeLayout::runnable(options) else { return false };
-        let is_dynamic = |service: &Service| service.network.addresses().is_empty() && !service.network.serves_dns();
-        !has_client(options) && layout.project.both_releases().all(is_dynamic)
+    fn may_end(&self, options: &Opts) -> bool {
+        Exec.may_end(options)
     }
 
+    fn restarts(&self, options: &Opts, node: usize, data: &Path, success: bool, starting: bool) -> bool {
+        let Ok(layout) = ComposeLayout::runnable(options) else { return false };
+        let exit = exits::Exit { success, starting };
+        // If the decision cannot be stored, the exit is reported like any other.
+        exit.handle(layout.nodes[node].lifetime, data.parent().unwrap_or(data)).unwrap_or(false)
+    }
+}
+
+impl MonitorLauncher for Compose {
+    fn observed_values(&self, options: &Opts) -> Vec<String> {
+        Exec.observed_values(options)
+    }
+
+    fn observer(&self, monitor: &Json) -> Result<Option<LogObserver>, String> {
+        Exec.observer(&from_json::<ReadinessWatch>(monitor.clone())?.monitor)
+    }
+
+    fn run_monitor(&self, config: Json, control: UnixStream) -> Result<(), String> {
+        let mut watch: ReadinessWatch = from_json(config)?;
+        let _registration =
+            watch.wait_until_ready(&control).map_err(|e| format!("cannot watch {}: {e}", watch.node))?;
+        Exec.run_monitor(watch.monitor, control)
+    }
+}
+
+impl ClientLauncher for Compose {
+    fn clients(
+        &self,
+        options: &Opts,
+        hosts: &HostAddresses<'_>,
+        _serving: usize,
+        workloads: &[WorkloadScope],
+    ) -> Result<Json, String> {
+        let layout = ComposeLayout::runnable(options)?;
+        let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
+        let clients = has_client(options)
+            .then(|| clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports));
+        let mut clients = clients.transpose().map_err(|problem| problem.message)?;
+        clients.iter_mut().for_each(|clients| clients.workloads = workloads.into());
+        let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
+        let published = published::plan(&layout, &names::advertised(&layout, hosts.nodes));
+        to_json(ClientHost { routes, names, published, clients: to_json(clients)? })
+    }
+
+    fn tests_client(&self, options: &Opts) -> bool {
+        Exec.tests_client(options)
+    }
+
+    fn paging_time(&self) -> Duration {
+        Exec.paging_time()
+    }
+
+    fn configures_client_hosts(&self) -> bool {
+        true
+    }
+
+    fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
+        let host: ClientHost = from_json(config)?;
+        host.routes.apply().map_err(|e| format!("cannot add routes to the static addresses: {e}"))?;
+        let addresses = File::open("/etc/hosts").map_err(|e| format!("cannot open /etc/hosts: {e}"))?;
+        container::add_host_names(&host.names).map_err(|e| format!("cannot add the services to /etc/hosts: {e}"))?;
+        duress_view::drop_root().map_err(|e| format!("cannot become the user of the clients: {e}"))?;
+        published::start(host.published, addresses).map_err(|e| format!("cannot publish a port: {e}"))?;
+        Exec.run_clients(host.clients, control)
+    }
+}
+
+impl Administrator for Compose {
     fn action(&self, options: &Opts, name: &str) -> Option<ActionPlan> {
         Exec.action(options, name)
     }
@@ -223,15 +303,14 @@ impl ProgramAdapter for Compose {
     fn run_step(&self, config: Json, control: UnixStream) -> Result<(), String> {
         from_json::<ServiceStep>(config)?.run(control).map_err(|e| e.to_string())
     }
+}
 
-    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, String> {
-        let layout = ComposeLayout::runnable(options)?;
-        storage::check_sources(&layout)?;
-        Ok(specs::containers(&layout))
-    }
-
-    fn initializes_once(&self, _options: &Opts) -> bool {
-        true
+impl ProgramAdapter for Compose {
+    /// Clients, name servers and routes to static addresses keep the addresses that they were started with.
+    fn allows_new_addresses(&self, options: &Opts) -> bool {
+        let Ok(layout) = ComposeLayout::runnable(options) else { return false };
+        let is_dynamic = |service: &Service| service.network.addresses().is_empty() && !service.network.serves_dns();
+        !has_client(options) && layout.project.both_releases().all(is_dynamic)
     }
 
     fn warnings(&self, options: &Opts) -> Vec<String> {
@@ -244,82 +323,6 @@ impl ProgramAdapter for Compose {
     fn backend_warnings(&self, options: &Opts, backend: &str) -> Vec<String> {
         let Ok(layout) = ComposeLayout::runnable(options) else { return Vec::new() };
         specs::warnings(&layout, backend)
-    }
-
-    fn observed_values(&self, options: &Opts) -> Vec<String> {
-        Exec.observed_values(options)
-    }
-
-    fn contained(&self, config: Json, image: Option<String>) -> String {
-        let Some(image) = image else { return "the node has no image".into() };
-        let Err(error) = from_json::<Launch>(config).and_then(|launch| launch.run(&image));
-        error
-    }
-
-    fn workload_clients(
-        &self,
-        options: &Opts,
-        hosts: &HostAddresses<'_>,
-        _serving: usize,
-        workloads: &[WorkloadScope],
-    ) -> Result<Json, String> {
-        let layout = ComposeLayout::runnable(options)?;
-        let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
-        let clients = has_client(options)
-            .then(|| clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports));
-        let mut clients = clients.transpose().map_err(|problem| problem.message)?;
-        clients.iter_mut().for_each(|clients| clients.workloads = workloads.into());
-        let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
-        let published = published::plan(&layout, &names::advertised(&layout, hosts.nodes));
-        to_json(ClientHost { routes, names, published, clients: to_json(clients)? })
-    }
-
-    fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<Json, String> {
-        self.workload_clients(options, hosts, hosts.nodes.len(), &[])
-    }
-
-    fn tests_client(&self, options: &Opts) -> bool {
-        Exec.tests_client(options)
-    }
-
-    fn paging_time(&self) -> Duration {
-        Exec.paging_time()
-    }
-
-    fn may_end(&self, options: &Opts) -> bool {
-        Exec.may_end(options)
-    }
-
-    fn restarts(&self, options: &Opts, node: usize, data: &Path, success: bool, starting: bool) -> bool {
-        let Ok(layout) = ComposeLayout::runnable(options) else { return false };
-        let exit = exits::Exit { success, starting };
-        // If the decision cannot be stored, the exit is reported like any other.
-        exit.handle(layout.nodes[node].lifetime, data.parent().unwrap_or(data)).unwrap_or(false)
-    }
-
-    fn observer(&self, monitor: &Json) -> Result<Option<LogObserver>, String> {
-        Exec.observer(&from_json::<ReadinessWatch>(monitor.clone())?.monitor)
-    }
-
-    fn attend(&self, config: Json, control: UnixStream) -> Result<(), String> {
-        let mut watch: ReadinessWatch = from_json(config)?;
-        let _registration =
-            watch.wait_until_ready(&control).map_err(|e| format!("cannot watch {}: {e}", watch.node))?;
-        Exec.attend(watch.monitor, control)
-    }
-
-    fn configures_client_hosts(&self) -> bool {
-        true
-    }
-
-    fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
-        let host: ClientHost = from_json(config)?;
-        host.routes.apply().map_err(|e| format!("cannot add routes to the static addresses: {e}"))?;
-        let addresses = File::open("/etc/hosts").map_err(|e| format!("cannot open /etc/hosts: {e}"))?;
-        container::add_host_names(&host.names).map_err(|e| format!("cannot add the services to /etc/hosts: {e}"))?;
-        duress_view::drop_root().map_err(|e| format!("cannot become the user of the clients: {e}"))?;
-        published::start(host.published, addresses).map_err(|e| format!("cannot publish a port: {e}"))?;
-        Exec.run_clients(host.clients, control)
     }
 }
 

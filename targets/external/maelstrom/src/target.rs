@@ -7,8 +7,11 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_adapter::{Administrator, ClientLauncher, ExitPolicy, MonitorLauncher, NodeLauncher};
 use duress_adapter::{HostAddresses, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_clients::placeholders::{Addressing, NodePlaceholders};
+use duress_core::plugin::WorkloadScope;
+use duress_core::plugin::admin::NodeState;
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts, Value};
 use duress_process::dummy_hosts;
 use nix::sys::signal::Signal;
@@ -187,9 +190,9 @@ fn addresses(hosts: &HostAddresses<'_>) -> Vec<Ipv4Addr> {
     hosts.nodes.iter().map(|(_, address)| address).chain(hosts.clients).copied().collect()
 }
 
-impl ProgramAdapter for Maelstrom {
+impl NodeLauncher for Maelstrom {
     /// A shell connects the pipes and then executes the program.
-    fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, _: &NodeState) -> Result<Program, String> {
         let nodes = placement.hosts.nodes;
         let placeholders = NodePlaceholders {
             nodes,
@@ -227,14 +230,35 @@ impl ProgramAdapter for Maelstrom {
             args: shell.into_iter().map(Into::into).chain(command.into_iter().map(Into::into)).collect(),
             env: variables.map(|(name, text)| (name.into(), text.into())).collect(),
             working_dir: placement.data.to_path_buf(),
-            attendant: serde_json::to_value(relay).map_err(|e| e.to_string())?,
+            monitor: serde_json::to_value(relay).map_err(|e| e.to_string())?,
             stop: Signal::SIGTERM as i32,
             stops_within: Duration::from_secs(10),
             contained: None,
         })
     }
+}
 
-    fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<serde_json::Value, String> {
+impl ExitPolicy for Maelstrom {
+    fn may_end(&self, _options: &Opts) -> bool {
+        false
+    }
+}
+
+impl MonitorLauncher for Maelstrom {
+    fn run_monitor(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        let relay = serde_json::from_value(config).map_err(|e| e.to_string())?;
+        relay::run(relay, control).map_err(|e| e.to_string())
+    }
+}
+
+impl ClientLauncher for Maelstrom {
+    fn clients(
+        &self,
+        options: &Opts,
+        hosts: &HostAddresses<'_>,
+        _: usize,
+        _: &[WorkloadScope],
+    ) -> Result<serde_json::Value, String> {
         let clients = ClientConfig {
             names: names(options).map_err(|problem| problem.message)?,
             hosts: addresses(hosts),
@@ -246,20 +270,15 @@ impl ProgramAdapter for Maelstrom {
         serde_json::to_value(clients).map_err(|e| e.to_string())
     }
 
-    fn may_end(&self, _options: &Opts) -> bool {
-        false
-    }
-
-    fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        let relay = serde_json::from_value(config).map_err(|e| e.to_string())?;
-        relay::run(relay, control).map_err(|e| e.to_string())
-    }
-
     fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
         let clients = serde_json::from_value(config).map_err(|e| e.to_string())?;
         client::run(clients, control).map_err(|e| e.to_string())
     }
 }
+
+impl Administrator for Maelstrom {}
+
+impl ProgramAdapter for Maelstrom {}
 
 /// Creates fresh pipes, so that a restarted node reads nothing that was meant for its predecessor.
 fn make_pipes(folder: &Path) -> io::Result<()> {

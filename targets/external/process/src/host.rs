@@ -5,8 +5,11 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use duress_adapter::{Administrator, ClientLauncher, ExitPolicy, MonitorLauncher, NodeLauncher};
 use duress_adapter::{HostAddresses, MonitorReport, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_core::history::commands::CommandKind;
+use duress_core::plugin::WorkloadScope;
+use duress_core::plugin::admin::NodeState;
 use duress_core::plugin::admin::{Step, StepRequest};
 use duress_core::plugin::{Group, Opt, OptionError, Opts, Target, TargetFacts};
 use nix::sys::signal::Signal;
@@ -59,15 +62,15 @@ fn wait_for_close(mut control: &UnixStream) -> Result<(), String> {
     io::copy(&mut control, &mut io::sink()).map(drop).map_err(|e| e.to_string())
 }
 
-impl ProgramAdapter for Host {
+impl NodeLauncher for Host {
     /// The node's process is the harness's own, so that the test is the only program that faults and gdb see.
-    fn node(&self, _: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
+    fn node(&self, _: &Opts, placement: &NodePlacement<'_>, _: &NodeState) -> Result<Program, String> {
         Ok(Program {
             program: PathBuf::new(),
             args: Vec::new(),
             env: Vec::new(),
             working_dir: placement.data.to_path_buf(),
-            attendant: Json::Null,
+            monitor: Json::Null,
             stop: Signal::SIGTERM as i32,
             stops_within: Duration::from_secs(1),
             contained: Some(Json::Null),
@@ -79,7 +82,37 @@ impl ProgramAdapter for Host {
             std::thread::park();
         }
     }
+}
 
+impl ExitPolicy for Host {
+    fn may_end(&self, _: &Opts) -> bool {
+        false
+    }
+}
+
+impl MonitorLauncher for Host {
+    fn monitor_needs_host(&self, _: &Json) -> bool {
+        false
+    }
+
+    fn run_monitor(&self, _: Json, mut control: UnixStream) -> Result<(), String> {
+        let ready = json_frame(&MonitorReport::Ready).map_err(|e| e.to_string())?;
+        io::Write::write_all(&mut control, &ready).map_err(|e| e.to_string())?;
+        wait_for_close(&control)
+    }
+}
+
+impl ClientLauncher for Host {
+    fn clients(&self, _: &Opts, _: &HostAddresses<'_>, _: usize, _: &[WorkloadScope]) -> Result<Json, String> {
+        Ok(Json::Null)
+    }
+
+    fn run_clients(&self, _: Json, control: UnixStream) -> Result<(), String> {
+        wait_for_close(&control)
+    }
+}
+
+impl Administrator for Host {
     fn step(&self, options: &Opts, _: &NodePlacement<'_>, request: &StepRequest) -> Result<Json, String> {
         let Step::SingleTest { words, directory } = &request.step else {
             return Err("a host runs only the command of the workload `tests`".into());
@@ -99,26 +132,6 @@ impl ProgramAdapter for Host {
         });
         result.map_err(|e| e.to_string())
     }
-
-    fn clients(&self, _: &Opts, _: &HostAddresses<'_>) -> Result<Json, String> {
-        Ok(Json::Null)
-    }
-
-    fn may_end(&self, _: &Opts) -> bool {
-        false
-    }
-
-    fn monitor_needs_host(&self, _: &Json) -> bool {
-        false
-    }
-
-    fn attend(&self, _: Json, mut control: UnixStream) -> Result<(), String> {
-        let ready = json_frame(&MonitorReport::Ready).map_err(|e| e.to_string())?;
-        io::Write::write_all(&mut control, &ready).map_err(|e| e.to_string())?;
-        wait_for_close(&control)
-    }
-
-    fn run_clients(&self, _: Json, control: UnixStream) -> Result<(), String> {
-        wait_for_close(&control)
-    }
 }
+
+impl ProgramAdapter for Host {}

@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_adapter::{Administrator, ClientLauncher, ExitPolicy, MonitorLauncher, NodeLauncher};
 use duress_adapter::{
     HostAddresses, LogObserver, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter,
 };
@@ -19,7 +20,8 @@ use duress_core::plugin::admin::{
 use duress_core::plugin::{Administration, Group, Opt, OptionError, Opts, Target, TargetFacts, WorkloadScope};
 use duress_deploy_api::container::ContainerSpec;
 
-use crate::monitor::{self, NodeMonitor};
+use crate::monitor::NodeMonitor;
+use crate::monitor::{self};
 use crate::options::OPTIONS;
 use crate::sidecars::ExitFile;
 use crate::step::{Call, StepRunner};
@@ -138,12 +140,8 @@ impl TargetAdapter for Exec {
     }
 }
 
-impl ProgramAdapter for Exec {
-    fn node(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Program, String> {
-        self.incarnation(options, placement, &initial_state(options, placement.hosts.nodes))
-    }
-
-    fn incarnation(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String> {
+impl NodeLauncher for Exec {
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String> {
         let folder = placement.data.parent().unwrap_or(placement.data);
         let (data, files) = directories(options, placement, state);
         let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, state, (&data, &files));
@@ -164,7 +162,7 @@ impl ProgramAdapter for Exec {
             args: argv.map(Into::into).collect(),
             env: environment.into_iter().map(|(name, text)| (name.into(), text.into())).collect(),
             working_dir: placement.data.to_path_buf(),
-            attendant: serde_json::to_value(monitor).map_err(|e| e.to_string())?,
+            monitor: serde_json::to_value(monitor).map_err(|e| e.to_string())?,
             stop: node.stop.0,
             stops_within: node.stop.1,
             contained: None,
@@ -190,7 +188,7 @@ impl ProgramAdapter for Exec {
         if node.prepare.is_empty() || !starts_at_once {
             return Ok(None);
         }
-        let mut program = self.incarnation(options, placement, &state)?;
+        let mut program = self.node(options, placement, &state)?;
         let mut argv = launch::preparation(&node, folder).into_iter();
         program.program = argv.next().unwrap_or_default().into();
         program.args = argv.map(Into::into).collect();
@@ -202,28 +200,80 @@ impl ProgramAdapter for Exec {
         others.map(|other| Prerequisite::new(other, StartCondition::Ready).excusing_exits()).collect()
     }
 
-    fn restart_policy(&self, options: &Opts, node: &Host) -> Option<RestartPolicy> {
-        let own = admin::entry(options, "groups", duress_clients::placeholders::group(node)).unwrap_or(options);
-        RestartPolicy::parse(own.maybe_text("restart")?)
-    }
-
     fn needs_root(&self, options: &Opts, node: &Host) -> bool {
         let own = admin::entry(options, "groups", duress_clients::placeholders::group(node)).unwrap_or(options);
         plan::root(own) == Some(true)
     }
 
+    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, String> {
+        images::of_nodes(options).map_err(|problem| problem.message)
+    }
+}
+
+impl ExitPolicy for Exec {
+    fn restart_policy(&self, options: &Opts, node: &Host) -> Option<RestartPolicy> {
+        let own = admin::entry(options, "groups", duress_clients::placeholders::group(node)).unwrap_or(options);
+        RestartPolicy::parse(own.maybe_text("restart")?)
+    }
+
+    fn may_end(&self, options: &Opts) -> bool {
+        options.choice("on_exit") == "expected"
+    }
+}
+
+impl MonitorLauncher for Exec {
+    fn observed_values(&self, options: &Opts) -> Vec<String> {
+        observe::names(options)
+    }
+
+    fn observer(&self, monitor: &serde_json::Value) -> Result<Option<LogObserver>, String> {
+        let monitor: NodeMonitor = serde_json::from_value(monitor.clone()).map_err(|e| e.to_string())?;
+        monitor.observer().map(Some).map_err(|e| e.to_string())
+    }
+
+    fn monitor_needs_host(&self, monitor: &serde_json::Value) -> bool {
+        serde_json::from_value::<NodeMonitor>(monitor.clone()).ok().is_none_or(|monitor| monitor.needs_host())
+    }
+
+    fn run_monitor(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        monitor::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control).map_err(|e| e.to_string())
+    }
+}
+
+impl ClientLauncher for Exec {
     fn paging_time(&self) -> Duration {
         duress_clients::MAX_PAGING_TIME
     }
 
-    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, String> {
-        images::of_nodes(options).map_err(|problem| problem.message)
+    fn clients(
+        &self,
+        options: &Opts,
+        hosts: &HostAddresses<'_>,
+        _serving: usize,
+        workloads: &[WorkloadScope],
+    ) -> Result<serde_json::Value, String> {
+        if !has_client(options) {
+            return Ok(serde_json::Value::Null);
+        }
+        let mut clients = duress_clients::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
+        clients.workloads = workloads.into();
+        serde_json::to_value(clients).map_err(|e| e.to_string())
     }
 
-    fn dns_ttl(&self, options: &Opts) -> Option<Duration> {
-        options.group("dns").map(|dns| dns.duration("ttl"))
+    fn tests_client(&self, options: &Opts) -> bool {
+        tests_client(options)
     }
 
+    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+        if config.is_null() {
+            return io::copy(&mut &control, &mut io::sink()).map(drop).map_err(|e| e.to_string());
+        }
+        duress_clients::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control)
+            .map_err(|e| e.to_string())
+    }
+}
+
+impl Administrator for Exec {
     fn action(&self, options: &Opts, name: &str) -> Option<ActionPlan> {
         admin::action(options, name)
     }
@@ -260,61 +310,15 @@ impl ProgramAdapter for Exec {
         let runner: StepRunner = serde_json::from_value(config).map_err(|e| e.to_string())?;
         runner.run(control, &|_| Ok(())).map_err(|e| e.to_string())
     }
+}
 
-    fn clients(&self, options: &Opts, hosts: &HostAddresses<'_>) -> Result<serde_json::Value, String> {
-        self.workload_clients(options, hosts, hosts.nodes.len(), &[])
-    }
-
-    fn workload_clients(
-        &self,
-        options: &Opts,
-        hosts: &HostAddresses<'_>,
-        _serving: usize,
-        workloads: &[WorkloadScope],
-    ) -> Result<serde_json::Value, String> {
-        if !has_client(options) {
-            return Ok(serde_json::Value::Null);
-        }
-        let mut clients = duress_clients::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
-        clients.workloads = workloads.into();
-        serde_json::to_value(clients).map_err(|e| e.to_string())
-    }
-
-    fn tests_client(&self, options: &Opts) -> bool {
-        tests_client(options)
+impl ProgramAdapter for Exec {
+    fn dns_ttl(&self, options: &Opts) -> Option<Duration> {
+        options.group("dns").map(|dns| dns.duration("ttl"))
     }
 
     fn warnings(&self, options: &Opts) -> Vec<String> {
         [duress_clients::warnings(options), observe::warnings(options), admin::warnings(options)].concat()
-    }
-
-    fn observed_values(&self, options: &Opts) -> Vec<String> {
-        observe::names(options)
-    }
-
-    fn may_end(&self, options: &Opts) -> bool {
-        options.choice("on_exit") == "expected"
-    }
-
-    fn observer(&self, monitor: &serde_json::Value) -> Result<Option<LogObserver>, String> {
-        let monitor: NodeMonitor = serde_json::from_value(monitor.clone()).map_err(|e| e.to_string())?;
-        monitor.observer().map(Some).map_err(|e| e.to_string())
-    }
-
-    fn monitor_needs_host(&self, monitor: &serde_json::Value) -> bool {
-        serde_json::from_value::<NodeMonitor>(monitor.clone()).ok().is_none_or(|monitor| monitor.needs_host())
-    }
-
-    fn attend(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        monitor::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control).map_err(|e| e.to_string())
-    }
-
-    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        if config.is_null() {
-            return io::copy(&mut &control, &mut io::sink()).map(drop).map_err(|e| e.to_string());
-        }
-        duress_clients::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control)
-            .map_err(|e| e.to_string())
     }
 }
 

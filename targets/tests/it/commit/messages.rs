@@ -1,7 +1,7 @@
 //! Two-phase commit on a lossless network: message counts, and blocking after a coordinator crash.
 
-use duress_commit::TwoPhaseCommit;
 use duress_core::history::Value;
+use duress_textbook_algorithms::commit::TwoPhaseCommit;
 
 use super::{read, transfer};
 use crate::cluster::{Cluster, ms};

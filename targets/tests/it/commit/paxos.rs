@@ -1,7 +1,7 @@
 //! Paxos Commit on a lossless network: message counts, and progress despite crashes.
 
-use duress_commit::PaxosCommit;
 use duress_core::history::Value;
+use duress_textbook_algorithms::commit::PaxosCommit;
 
 use super::{read, transfer};
 use crate::cluster::{Cluster, ms};

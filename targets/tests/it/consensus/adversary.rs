@@ -6,9 +6,9 @@
 
 use std::path::Path;
 
-use duress_consensus::ben_or::{BenOr, Vote};
 use duress_core::seed::Seed;
 use duress_target_api::{Effect, Effects, Input, Machine, NodeId};
+use duress_textbook_algorithms::consensus::ben_or::{BenOr, Vote};
 use duress_textbook_common::Node;
 
 use super::proposal;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use duress_consensus::ben_or::{BenOr, Vote};
-use duress_consensus::{generals::Generals, pbft::Pbft, synod::Synod, two_generals::TwoGenerals};
 use duress_core::seed::Seed;
 use duress_target_api::Input;
 use duress_target_api::client::Disposition;
+use duress_textbook_algorithms::consensus::ben_or::{BenOr, Vote};
+use duress_textbook_algorithms::consensus::{generals::Generals, pbft::Pbft, synod::Synod, two_generals::TwoGenerals};
 use duress_textbook_common::System;
 
 use super::proposal;

@@ -1,6 +1,6 @@
 //! Centralized mutual exclusion: message count and coordinator restart.
 
-use duress_mutex::coordinator::Coordinator;
+use duress_textbook_algorithms::mutex::coordinator::Coordinator;
 
 use super::support::{Locks, acquire};
 

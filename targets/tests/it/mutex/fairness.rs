@@ -3,7 +3,7 @@
 //! Requests are granted in *happened-before* order (L. Lamport, 1978), so a node that has received a request overtakes
 //! it at most once. The algorithm does not guarantee wall-clock order.
 
-use duress_mutex::ricart_agrawala::RicartAgrawala;
+use duress_textbook_algorithms::mutex::ricart_agrawala::RicartAgrawala;
 use proptest::prelude::*;
 
 use super::support::Locks;

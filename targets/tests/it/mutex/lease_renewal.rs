@@ -2,7 +2,7 @@
 //! response.
 
 use duress_core::history::Value;
-use duress_mutex::{coordinator::Coordinator, maekawa::Maekawa, ricart_agrawala::RicartAgrawala};
+use duress_textbook_algorithms::mutex::{coordinator::Coordinator, maekawa::Maekawa, ricart_agrawala::RicartAgrawala};
 use duress_textbook_common::System;
 
 use super::support::{acquire, renew};

@@ -1,7 +1,7 @@
 //! Maekawa's algorithm under arbitrary message reordering.
 
-use duress_mutex::maekawa::{Maekawa, voters};
 use duress_target_api::NodeId;
+use duress_textbook_algorithms::mutex::maekawa::{Maekawa, voters};
 use proptest::prelude::*;
 
 use super::support::Locks;

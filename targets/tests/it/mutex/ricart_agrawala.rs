@@ -1,6 +1,6 @@
 //! The Ricart-Agrawala algorithm under arbitrary message interleavings.
 
-use duress_mutex::ricart_agrawala::RicartAgrawala;
+use duress_textbook_algorithms::mutex::ricart_agrawala::RicartAgrawala;
 use proptest::prelude::*;
 
 use super::support::Locks;

@@ -1,9 +1,9 @@
 //! Scripted and randomized tests of the token ring.
 
 use duress_core::history::Value;
-use duress_mutex::ring::Ring;
 use duress_target_api::NodeId;
 use duress_target_api::client::Disposition;
+use duress_textbook_algorithms::mutex::ring::Ring;
 use proptest::prelude::*;
 
 use super::support::{acquire, release, renew};

@@ -13,7 +13,7 @@ pub(crate) fn with_plugins<T>(then: impl FnOnce(&PluginCatalog<'_>) -> T) -> T {
         duress_maelstrom::TARGETS,
     ];
     let targets: Vec<_> = lists.into_iter().flatten().map(|adapter| adapter.target()).collect();
-    let own = duress_failure_detection::WORKLOADS
+    let own = duress_textbook_workloads::failure_detection::WORKLOADS
         .iter()
         .chain(duress_watch::WORKLOADS)
         .chain(duress_standard_workloads::lease::WORKLOADS)

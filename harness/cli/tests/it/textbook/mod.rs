@@ -20,7 +20,7 @@ use crate::support::root;
 pub(crate) fn engine() -> Engine {
     let (targets, workloads) = (
         &[duress_bundled_systems::TARGETS],
-        [duress_failure_detection::WORKLOADS, duress_textbook_workloads::WORKLOADS],
+        [duress_textbook_workloads::failure_detection::WORKLOADS, duress_textbook_workloads::WORKLOADS],
     );
     duress::Plugins { targets, workloads: &workloads, ..duress::Plugins::default() }.into()
 }

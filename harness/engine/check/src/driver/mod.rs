@@ -8,10 +8,10 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use duress_catalog::detect::{ModelInference, ambiguity};
 use duress_checker_api::{Budget, Checker, Class, Initial, Limit, Report, Results, Run, RunView, Settings, Verdict};
 use duress_core::history::packed::CompactHistory;
 use duress_core::history::{Format, Imported};
-use duress_detect::{ModelInference, ambiguity};
 use duress_linearizability::registers::{self, PackedOutcome};
 
 use crate::combine::combine;

@@ -6,9 +6,9 @@ mod rename;
 
 use std::time::Duration;
 
+use duress_catalog::detect::ModelInference;
 use duress_checker_api::Verdict;
 use duress_core::history::Imported;
-use duress_detect::ModelInference;
 
 use self::reduction::{Reduction, check_verdict};
 use self::rename::renamed;

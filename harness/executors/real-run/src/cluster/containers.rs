@@ -10,7 +10,7 @@ impl Cluster {
     /// Makes every node start in its previous release. None has started yet.
     pub(super) fn select_previous_release(&self) -> Result<(), Error> {
         for (node, host) in self.node_names.iter().enumerate() {
-            self.members.lock()[node].is_previous_release = true;
+            self.members.select_previous_release(node);
             self.site.select_image(host, Release::Previous)?;
         }
         Ok(())
@@ -28,15 +28,12 @@ impl Cluster {
     /// Like [`replace_container`](Self::replace_container), with the current release. A job then runs again.
     pub(crate) fn deploy_container(&self, node: usize) -> Result<DataSize, Error> {
         self.nodes[node].lock().has_completed = false;
-        let mut members = self.members.lock();
-        members[node].is_previous_release = false;
-        members[node].deployments += 1;
-        drop(members);
+        self.members.deploy_current_release(node);
         self.replace_container(node)
     }
 
     pub(crate) fn is_previous_release(&self, node: usize) -> bool {
-        self.members.lock()[node].is_previous_release
+        self.members.is_previous_release(node)
     }
 
     /// Whether a node's container has exited as a job does.

@@ -4,7 +4,6 @@
 //! stops explaining anything once the node has run on for [`RECOVERY_TIME`].
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use duress_core::history::admin::LogPosition;
@@ -117,6 +116,12 @@ impl Excuse {
 }
 
 impl Cluster {
+    /// Begins or ends an operation during which the node may exit, and may be stopped and started at any time.
+    pub(crate) fn set_maintenance(&self, node: usize, active: bool) {
+        self.set_hazard(node, Hazard::Reconfiguration, active);
+        self.members.count_maintenance(node, active);
+    }
+
     /// Records that a node or its sidecar has ended without a violation, so that the summary can say so.
     pub(super) fn record_excused(&self, node: usize, reason: ExitReason, sidecar: Option<&str>) {
         let exit = ExcusedExit { reason, sidecar: sidecar.map(Into::into), log: None };
@@ -125,7 +130,7 @@ impl Cluster {
 
     /// The explanation of an exit that the harness did not request, if there is one.
     pub(super) fn excuse(&self, node: usize, state: &Node, kind: ExitKind) -> Option<Excuse> {
-        let outside = (!self.is_member(node)).then_some(Hazard::Reconfiguration);
+        let outside = (!self.members.contains(node)).then_some(Hazard::Reconfiguration);
         match self.disk_problem(node, state, kind) {
             Some(problem) if outside.is_none() => Some(Excuse::Disk(problem)),
             Some(_) => Some(Excuse::Hazard),
@@ -153,7 +158,7 @@ impl Cluster {
             return Some(reason.into());
         }
         match self.failed_calls(node).saturating_sub(state.failed_before) {
-            0 => self.disk(node)?.is_damaged().then(|| "its disk is corrupted".into()),
+            0 => self.disks.get(node)?.is_damaged().then(|| "its disk is corrupted".into()),
             1 => Some("its disk failed a call".into()),
             failed => Some(format!("its disk failed {failed} calls")),
         }
@@ -161,7 +166,7 @@ impl Cluster {
 
     /// The number of calls that a node's disk has failed during the run.
     pub(super) fn failed_calls(&self, node: usize) -> u64 {
-        let disk = self.disk(node).filter(|_| self.has_had_disk_fault.load(Ordering::SeqCst));
+        let disk = self.disks.get(node).filter(|_| self.disks.has_had_fault());
         disk.map_or(0, |disk| disk.counters().failed())
     }
 
@@ -174,7 +179,7 @@ impl Cluster {
     pub(super) async fn expire_excuses(self: Arc<Self>, node: usize, incarnation: u64) {
         let is_replaced = |state: &Node| matches!(state.data_change, Some(DataChange::Wiped | DataChange::Restored));
         let (mut undisturbed, mut failed) = (Duration::ZERO, 0);
-        while self.disk(node).is_some() || is_replaced(&self.nodes[node].lock()) {
+        while self.disks.get(node).is_some() || is_replaced(&self.nodes[node].lock()) {
             tokio::time::sleep(POLL_INTERVAL).await;
             if !self.nodes[node].lock().is_running(incarnation) {
                 return;
@@ -187,7 +192,7 @@ impl Cluster {
             }
             let mut state = self.nodes[node].lock();
             let has_excuse = is_replaced(&state) || state.failed_before < failed;
-            if has_excuse && state.is_running(incarnation) && undisturbed >= self.scaled(RECOVERY_TIME) {
+            if has_excuse && state.is_running(incarnation) && undisturbed >= self.timeouts.scaled(RECOVERY_TIME) {
                 state.failed_before = failed;
                 if is_replaced(&state) {
                     state.data_change = Some(DataChange::Accepted);

@@ -41,6 +41,23 @@ fn watch_exit(process: &Arc<dyn Process>) -> oneshot::Receiver<()> {
 }
 
 impl Cluster {
+    /// Starts a client host that is not running.
+    pub(crate) fn start_client_host(&self, client: usize) -> Result<(), RunError> {
+        let hosts = &self.client_hosts;
+        if hosts.process(client).is_some() {
+            return Ok(());
+        }
+        let name = &hosts.names[client];
+        let is_skewed = self.skews.prepare(&*self.site, name);
+        let plan =
+            self.target.client_host(&self.addresses.lock())?.reporting_as(&Writer::Client, &hosts.directory(client));
+        let process = spawn(&*self.site, name, &plan, &hosts.log(client), None)?;
+        if !is_skewed {
+            self.skew(name, &*process);
+        }
+        hosts.attach(client, process)
+    }
+
     /// Starts a node that is not running, unless it is absent or a fault holds it down.
     pub(crate) fn start_node(self: &Arc<Self>, node: usize) -> Result<(), RunError> {
         self.replace_process(node, None)
@@ -56,11 +73,11 @@ impl Cluster {
         let unready = self.unready_prerequisites(node);
         let mut state = self.nodes[node].lock();
         let is_blocked =
-            state.holds > 0 || state.stopping.is_some() || self.member_status(node) == MemberStatus::Absent;
+            state.holds > 0 || state.stopping.is_some() || self.members.status(node) == MemberStatus::Absent;
         if is_blocked || state.process.is_some().then_some(state.incarnation) != exited {
             return Ok(());
         }
-        let node_state = self.node_state(node);
+        let node_state = self.members.node_state(node);
         let mut plan = self.target.incarnation(node, &self.addresses.lock(), &data, &node_state)?;
         self.observe_next_incarnation(node, &mut state, plan.observer.take(), plan.checks_output)?;
         state.restarts.prepare(&mut plan, unready);
@@ -68,7 +85,7 @@ impl Cluster {
         if plan.monitor.is_some() {
             plan = plan.reporting_as(&Writer::Node { incarnation: state.incarnation + 1, sidecar: None }, &directory);
         }
-        if let Some(disk) = self.disk(node).filter(|_| self.may_lose_power && plan.monitor.is_some()) {
+        if let Some(disk) = self.disks.get(node).filter(|_| self.disks.may_lose_power && plan.monitor.is_some()) {
             disk.watch_outside_files()?;
         }
         let failed_before = self.failed_calls(node);
@@ -145,8 +162,8 @@ impl Cluster {
                     control.send(frame.clone());
                 }
             }
-            for client in 0..self.clients.len() {
-                self.send_to_client(client, moved.for_clients.clone());
+            for client in 0..self.client_hosts.names.len() {
+                self.client_hosts.send(client, moved.for_clients.clone());
             }
         }
         Ok((old, new))
@@ -164,7 +181,7 @@ impl Cluster {
                 let setup = self.nodes[node].lock().setup.clone();
                 match setup {
                     SetupState::Failed(why) => return RunError::Setup { node: name, why },
-                    SetupState::Running(until) if Instant::now() < until + self.scaled(SETUP_GRACE) => {}
+                    SetupState::Running(until) if Instant::now() < until + self.timeouts.scaled(SETUP_GRACE) => {}
                     _ if Instant::now() >= deadline => {
                         // This node may have been waiting for the setup of another one.
                         let not_ready =

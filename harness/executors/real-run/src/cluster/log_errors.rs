@@ -14,7 +14,7 @@ use duress_core::history::{EventKind, Fact};
 use duress_logs::Line;
 use tokio::time::{Instant, sleep};
 
-use super::{Cluster, MemberStatus};
+use super::Cluster;
 
 /// Parts of the words with which programs report an error or a retry.
 const ERROR_WORDS: [&str; 16] = [
@@ -77,66 +77,59 @@ struct Suspect {
     line: String,
 }
 
-impl Cluster {
-    /// The last line of a node's log, if it reports an error.
-    pub(super) fn last_error_line(&self, node: usize) -> Option<String> {
-        let tail = read(&self.log(node), 0..self.log_length(node), TAIL_BYTES);
-        let last = tail.iter().map(Line::headline).rfind(|line| !line.trim().is_empty());
-        last.filter(|line| error_template(line).is_some()).map(quoted)
-    }
+/// The last line of a node's log, if it reports an error.
+pub(super) fn last_error_line(cluster: &Cluster, node: usize) -> Option<String> {
+    let tail = read(&cluster.log(node), 0..cluster.log_length(node), TAIL_BYTES);
+    let last = tail.iter().map(Line::headline).rfind(|line| !line.trim().is_empty());
+    last.filter(|line| error_template(line).is_some()).map(quoted)
+}
 
-    /// Notes how much each node has logged, if this is the first fault.
-    pub(crate) fn end_healthy_logs(&self) {
-        self.healthy_log_lengths.get_or_init(|| self.log_lengths());
-    }
+/// Notes how much each node has logged, if this is the first fault.
+pub(crate) fn end_healthy_logs(cluster: &Cluster) {
+    cluster.baseline.log_lengths.get_or_init(|| log_lengths(cluster));
+}
 
-    fn log_lengths(&self) -> Vec<u64> {
-        (0..self.nodes.len()).map(|node| self.log_length(node)).collect()
-    }
+fn log_lengths(cluster: &Cluster) -> Vec<u64> {
+    (0..cluster.nodes.len()).map(|node| cluster.log_length(node)).collect()
+}
 
-    /// Whether every node is a running member. The peers of a missing node are right to retry.
-    pub(super) fn is_whole(&self) -> bool {
-        (0..self.nodes.len()).all(|node| self.is_up(node) && self.member_status(node) == MemberStatus::Member)
-    }
-
-    /// Records an error that no node logged before the first fault, and that one keeps repeating for all of `limit`.
-    /// Returns whether there is one, which takes no time if no log ends with repeated errors.
-    pub(crate) async fn watch_for_retry_loops(&self, limit: Duration) -> bool {
-        let is_whole = || self.is_whole();
-        let Some(healthy) = self.healthy_log_lengths.get().filter(|_| is_whole()) else { return false };
-        let mut lengths = self.log_lengths();
-        let mut suspects: Vec<Suspect> = (0..self.nodes.len()).flat_map(|n| self.repeats(n, lengths[n])).collect();
-        for (node, length) in healthy.iter().enumerate() {
-            if !suspects.is_empty() {
-                let usual = error_templates(&read(&self.log(node), 0..*length, HEALTHY_BYTES));
-                suspects.retain(|suspect| !usual.contains(&suspect.template));
-            }
+/// Records an error that no node logged before the first fault, and that one keeps repeating for all of `limit`.
+/// Returns whether there is one, which takes no time if no log ends with repeated errors.
+pub(crate) async fn watch_for_retry_loops(cluster: &Cluster, limit: Duration) -> bool {
+    let is_whole = || cluster.is_whole();
+    let Some(healthy) = cluster.baseline.log_lengths.get().filter(|_| is_whole()) else { return false };
+    let mut lengths = log_lengths(cluster);
+    let mut suspects: Vec<Suspect> = (0..cluster.nodes.len()).flat_map(|n| repeats(cluster, n, lengths[n])).collect();
+    for (node, length) in healthy.iter().enumerate() {
+        if !suspects.is_empty() {
+            let usual = error_templates(&read(&cluster.log(node), 0..*length, HEALTHY_BYTES));
+            suspects.retain(|suspect| !usual.contains(&suspect.template));
         }
-        let (deadline, mut quiet, mut is_late) = (Instant::now() + limit, QUIET[0], false);
-        while !suspects.is_empty() && !is_late {
-            // Only a line after the deadline shows that the retries have outlasted it.
-            is_late = Instant::now() >= deadline;
-            sleep(std::mem::replace(&mut quiet, QUIET[1])).await;
-            let earlier = std::mem::replace(&mut lengths, self.log_lengths());
-            let new = |node: usize| error_templates(&read(&self.log(node), earlier[node]..lengths[node], TAIL_BYTES));
-            let logged: Vec<_> = (0..self.nodes.len()).map(new).collect();
-            suspects.retain(|suspect| logged[suspect.node].contains(&suspect.template));
-        }
-        // The choice must not depend on the node or on the phase of the loop, because it names the finding.
-        let first = suspects.iter().min_by_key(|one| &one.template).filter(|_| is_whole());
-        let Some(Suspect { node, line, .. }) = first else { return false };
-        let (node, value) = (self.node_names[*node].clone(), line.as_str().into());
-        self.recorder.record(EventKind::Fact(Fact { node, what: "keeps-logging".into(), value }));
-        true
     }
+    let (deadline, mut quiet, mut is_late) = (Instant::now() + limit, QUIET[0], false);
+    while !suspects.is_empty() && !is_late {
+        // Only a line after the deadline shows that the retries have outlasted it.
+        is_late = Instant::now() >= deadline;
+        sleep(std::mem::replace(&mut quiet, QUIET[1])).await;
+        let earlier = std::mem::replace(&mut lengths, log_lengths(cluster));
+        let new = |node: usize| error_templates(&read(&cluster.log(node), earlier[node]..lengths[node], TAIL_BYTES));
+        let logged: Vec<_> = (0..cluster.nodes.len()).map(new).collect();
+        suspects.retain(|suspect| logged[suspect.node].contains(&suspect.template));
+    }
+    // The choice must not depend on the node or on the phase of the loop, because it names the finding.
+    let first = suspects.iter().min_by_key(|one| &one.template).filter(|_| is_whole());
+    let Some(Suspect { node, line, .. }) = first else { return false };
+    let (node, value) = (cluster.node_names[*node].clone(), line.as_str().into());
+    cluster.recorder.record(EventKind::Fact(Fact { node, what: "keeps-logging".into(), value }));
+    true
+}
 
-    /// The errors that the end of a node's log repeats.
-    fn repeats(&self, node: usize, length: u64) -> Vec<Suspect> {
-        let tail = read(&self.log(node), 0..length, TAIL_BYTES);
-        let lines = tail.iter().map(Line::headline).rev().take(TAIL_LINES);
-        let mut errors: Vec<_> = lines.filter_map(|line| Some((error_template(line)?, line))).collect();
-        errors.sort_unstable();
-        let repeated = errors.chunk_by(|one, other| one.0 == other.0).filter(|alike| alike.len() >= MIN_REPEATS);
-        repeated.map(|alike| Suspect { node, template: alike[0].0.clone(), line: quoted(alike[0].1) }).collect()
-    }
+/// The errors that the end of a node's log repeats.
+fn repeats(cluster: &Cluster, node: usize, length: u64) -> Vec<Suspect> {
+    let tail = read(&cluster.log(node), 0..length, TAIL_BYTES);
+    let lines = tail.iter().map(Line::headline).rev().take(TAIL_LINES);
+    let mut errors: Vec<_> = lines.filter_map(|line| Some((error_template(line)?, line))).collect();
+    errors.sort_unstable();
+    let repeated = errors.chunk_by(|one, other| one.0 == other.0).filter(|alike| alike.len() >= MIN_REPEATS);
+    repeated.map(|alike| Suspect { node, template: alike[0].0.clone(), line: quoted(alike[0].1) }).collect()
 }

@@ -133,7 +133,7 @@ impl Cluster {
         let writes =
             Writes::watch(&*self.site, &paths).inspect_err(|error| tracing::info!("polling the logs: {error}")).ok();
         let cluster = Arc::downgrade(self);
-        tasks::spawn(confirm_roles(cluster.clone(), self.scaled(CONFIRM_INTERVAL)));
+        tasks::spawn(confirm_roles(cluster.clone(), self.timeouts.scaled(CONFIRM_INTERVAL)));
         std::thread::spawn(move || follow(&cluster, paths.len(), writes));
         Ok(())
     }

@@ -74,7 +74,7 @@ impl Cluster {
     /// otherwise take the node for a leader until its next report.
     pub(super) fn end_leadership(&self, node: usize, state: &Node) {
         if let Some(report) =
-            state.report.as_ref().filter(|report| report.leads && self.maintenance_reason(node).is_some())
+            state.report.as_ref().filter(|report| report.leads && self.members.maintenance_reason(node).is_some())
         {
             self.recorder.record(down(report));
         }
@@ -115,7 +115,8 @@ impl Cluster {
             if let Err(error) = self.start_waiting_nodes(false) {
                 return error;
             }
-            let has_exited = |node: &usize| self.is_member(*node) && self.has_started(*node) && !self.is_up(*node);
+            let has_exited =
+                |node: &usize| self.members.contains(*node) && self.has_started(*node) && !self.is_up(*node);
             if let Some(node) = (0..self.nodes.len()).filter(has_exited).find(|node| *self.ready[*node].borrow() == 0) {
                 let log = self.log(node);
                 return RunError::Ended { node: self.node_names[node].clone(), end: LogTail::read(&log), log };

@@ -1,14 +1,15 @@
 //! The processes of a run: nodes, client hosts, their control channels and their state.
 //!
+//! A [`Cluster`] supervises the nodes. It has a part of its own for each of [`members`], [`client_hosts`], [`disks`] and
+//! [`timeouts`]. The other modules act on the state of the nodes:
+//!
 //! - [`incarnations`]: starting and stopping nodes.
 //! - [`prerequisites`]: nodes that need others.
 //! - [`restarts`]: restart policies.
-//! - [`client_hosts`]: the processes of the client hosts.
 //! - [`unscheduled`]: fencing, unexpected exits and repair.
 //! - [`excuses`]: which faults explain an exit.
 //! - [`messages`]: messages from nodes.
 //! - [`monitors`]: the monitors of nodes that do not report for themselves.
-//! - [`members`]: membership and variants.
 //! - [`containers`]: replacing containers, and their releases.
 //! - [`steps`]: the commands of actions, membership changes and final checks.
 //! - [`logs`]: log lines that show roles and values, or trigger faults.
@@ -19,21 +20,23 @@
 
 mod client_hosts;
 mod containers;
+mod disks;
 mod excuses;
 mod incarnations;
-mod last_polls;
-mod log_errors;
+pub(crate) mod last_polls;
+pub(crate) mod log_errors;
 mod log_writes;
 mod logs;
 mod members;
 mod messages;
 mod monitors;
 mod prerequisites;
-mod private_tmp;
-mod quiet;
+pub(crate) mod private_tmp;
+pub(crate) mod quiet;
 mod restarts;
 mod steps;
-mod traps;
+mod timeouts;
+pub(crate) mod traps;
 mod unscheduled;
 mod unusable_data;
 
@@ -45,12 +48,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use duress_core::history::fault_details::NodeExit;
-use duress_core::history::{EventKind, Host, NodeReport, Sample};
+use duress_core::history::{Host, NodeReport};
 use duress_core::plugin::admin::{Prerequisite, Rollout};
 use duress_core::seed::Seed;
-use duress_deploy_api::disks::{Disk, Model};
 use duress_deploy_api::{Deployment, DutyCycle, Process, ProcessId, ProcessSpec, ProcessState, Resource};
-use duress_fault::DiskModel;
 use duress_fault::HostFault;
 use duress_scheduler::{FaultScheduler, FaultTimer};
 use parking_lot::Mutex;
@@ -61,12 +62,14 @@ use crate::dns::{self, Resolvers};
 use crate::frames::Sender;
 use crate::scheduler::SchedulerHandle;
 use crate::{GracefulStop, ProcessPlan, Recorder, RunError, RunPlan, Tampered, Target};
+use client_hosts::ClientHosts;
+use disks::NodeDisks;
 pub(crate) use excuses::{DataChange, Hazard};
-use members::Member;
 pub(crate) use members::MemberStatus;
+use members::Members;
+use timeouts::Timeouts;
+use traps::Traps;
 
-/// How often disk counters are sampled.
-const DISK_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// The time that a hung program gets to print the stacks of its threads.
 pub(crate) const STACKS_TIME: Duration = Duration::from_millis(500);
 
@@ -79,10 +82,12 @@ pub(crate) struct Cluster {
     /// The active clock faults.
     pub(crate) skews: Skews,
     pub(crate) node_names: Vec<Host>,
-    pub(crate) client_names: Vec<Host>,
-    /// The number of nodes, from the first, that serve clients while they are members.
-    pub(crate) serving_nodes: usize,
-    members: Mutex<Vec<Member>>,
+    pub(crate) members: Members,
+    pub(crate) client_hosts: ClientHosts,
+    pub(crate) disks: NodeDisks,
+    pub(crate) timeouts: Timeouts,
+    baseline: Baseline,
+    traps: Traps,
     /// For each node, the nodes for which its first start waits.
     prerequisites: Vec<Vec<Prerequisite>>,
     /// Present if the run has started with the target's previous release.
@@ -90,50 +95,34 @@ pub(crate) struct Cluster {
     /// Present if names resolve through DNS.
     pub(crate) dns: Option<Arc<Mutex<Resolvers>>>,
     disturbances: Mutex<restarts::Disturbances>,
-    /// The value of `limits.recovery`.
-    pub(crate) recovery: Duration,
     /// Whether the closing self-test has begun, whose operations the history does not show.
     pub(crate) is_closing: AtomicBool,
     pub(crate) directory: PathBuf,
     /// The addresses of the nodes, followed by those of the client hosts.
     pub(crate) addresses: Mutex<Vec<Ipv4Addr>>,
     nodes: Vec<Mutex<Node>>,
-    clients: Vec<client_hosts::ClientHost>,
-    /// Takes the replies of all client hosts.
-    client_frames: mpsc::Sender<Vec<u8>>,
-    /// The nodes' disks; empty unless the run may inject disk faults.
-    disks: Vec<Arc<dyn Disk>>,
-    /// The reason why an interactive run has no disks.
-    pub(crate) mount_error: Option<String>,
-    /// The factor by which the harness's timeouts are extended, at least 1.
-    pub(crate) timeout_scale: u32,
-    /// The durability model of all disks.
-    pub(crate) disk_model: DiskModel,
-    /// Whether the nodes' files outside their disks matter.
-    may_lose_power: bool,
     /// Whether a user, rather than a workload, decides what the nodes do.
     pub(crate) is_manual: bool,
     /// For each node, the latest incarnation that became ready.
     ready: Vec<watch::Sender<u64>>,
-    /// How long a node may take to become ready.
-    pub(crate) ready_timeout: Duration,
     /// Held while a node is fenced or started. If two nodes fence each other, one must win, and the winner must be
     /// notified before the loser restarts.
     power: Mutex<()>,
     /// The latest node whose process or sidecar has exited without an excuse.
     pub(crate) last_crashed: Mutex<Option<Host>>,
-    /// Whether a fault may have made a disk fail calls.
-    pub(crate) has_had_disk_fault: AtomicBool,
     /// Whether the nodes' logs are being followed.
     follows_logs: AtomicBool,
-    /// Whether a thread waits for traps to spring.
-    awaits_traps: AtomicBool,
+}
+
+/// The behaviour of the nodes before the first fault, with which [`quiet`] and [`log_errors`] compare a healed cluster.
+#[derive(Default)]
+struct Baseline {
     /// In a simulation, the start of the workload, and the CPU time of each node until then.
     startup_work: OnceLock<(tokio::time::Instant, Vec<Duration>)>,
-    /// In a simulation, the share of the time for which the busiest node has run before the first fault.
+    /// In a simulation, the share of the time for which the busiest node has run.
     healthy_work: OnceLock<f64>,
-    /// The length of each node's log before the first fault.
-    healthy_log_lengths: OnceLock<Vec<u64>>,
+    /// The length of each node's log.
+    log_lengths: OnceLock<Vec<u64>>,
 }
 
 #[derive(Default)]
@@ -224,18 +213,6 @@ impl Node {
     }
 }
 
-/// Mounts a disk over the data directory of every node, or of none.
-fn mount_disks(site: &dyn Deployment, plan: &RunPlan) -> Result<Vec<Arc<dyn Disk>>, duress_deploy_api::Error> {
-    let (disks, mut mounted) = (site.disks()?, Vec::new());
-    for name in &plan.config.nodes {
-        match disks.mount(name, &data_directory(&plan.directory, name)) {
-            Ok(disk) => mounted.push(disk),
-            Err(error) => return mounted.iter().try_for_each(|disk| disk.unmount()).and(Err(error)),
-        }
-    }
-    Ok(mounted)
-}
-
 impl Cluster {
     /// Starts the processes of the target on existing hosts, except for the nodes that wait for others.
     pub(crate) fn start(
@@ -252,36 +229,23 @@ impl Cluster {
             addresses.push(site.address(name).ok_or_else(|| RunError::Harness(format!("host {name} has no address")))?);
         }
         let dns = target.dns_ttl().map(|ttl| dns::start(&*site, ttl)).transpose()?;
-        let wanted = plan.control.is_some() || plan.has_disk_faults() || site.needs_disks();
-        let (disks, mount_error) = match wanted.then(|| mount_disks(&*site, plan)).transpose() {
-            Ok(disks) => (disks.unwrap_or_default(), None),
-            Err(error) if plan.has_disk_faults() => return Err(error.into()),
-            Err(error) if site.needs_disks() => {
-                let problem = format!("before Linux 6.6, the writable layers of containers need FUSE: {error}");
-                return Err(duress_deploy_api::Error::failed(problem).into());
-            }
-            // FUSE is optional: an interactive run uses plain directories, and refuses disk faults.
-            Err(error) => {
-                tracing::info!("disk faults are unavailable: {error}");
-                (Vec::new(), Some(error.to_string()))
-            }
-        };
-        let timeout_scale = site.timeout_scale().max(1);
-        if timeout_scale > 1 {
-            tracing::info!("the hosts are slow: harness timeouts are multiplied by {timeout_scale}");
-        }
+        let disks = NodeDisks::mount(&*site, plan, is_simulated)?;
+        let timeouts = Timeouts::new(plan, site.timeout_scale());
         let skews = Skews::new(plan.may_skew_clocks());
-        if plan.disk_model() == DiskModel::Posix {
-            disks.iter().try_for_each(|disk| disk.set_model(Model::Posix))?;
-        }
         let fault_scheduler = FaultScheduler::new(&plan.config).in_rounds(plan.rounds);
-        let (traps, is_precise) =
+        let (initial_traps, is_precise) =
             (fault_scheduler.initial_traps(), plan.config.schedule.iter().any(duress_scheduler::is_precise));
         let scheduler = SchedulerHandle::new(fault_scheduler, recorder.clone(), wakeups, is_precise);
         let cluster = Arc::new(Cluster {
             prerequisites: (0..plan.config.nodes.len()).map(|node| target.prerequisites(node)).collect(),
             rollout: target.rollout().filter(|_| plan.may_upgrade()),
             disturbances: Mutex::default(),
+            members: Members::new(plan.config.nodes.clone(), plan.config.serving_nodes, recorder.clone()),
+            client_hosts: ClientHosts::new(plan.config.clients.clone(), &plan.directory, client_frames),
+            disks,
+            timeouts,
+            baseline: Baseline::default(),
+            traps: Traps::default(),
             dns,
             site,
             target,
@@ -289,41 +253,23 @@ impl Cluster {
             scheduler,
             skews,
             node_names: plan.config.nodes.clone(),
-            client_names: plan.config.clients.clone(),
             directory: plan.directory.clone(),
-            serving_nodes: plan.config.serving_nodes,
-            members: Mutex::new(plan.config.nodes.iter().map(|_| Member::default()).collect()),
             addresses: Mutex::new(addresses),
             nodes: plan.config.nodes.iter().map(|_| Mutex::default()).collect(),
-            clients: plan.config.clients.iter().map(|_| watch::Sender::new(None)).collect(),
-            client_frames,
-            recovery: plan.config.recovery,
             is_closing: false.into(),
-            disks,
-            mount_error,
-            timeout_scale,
-            disk_model: plan.disk_model(),
-            // A simulated run must not depend on its later faults.
-            may_lose_power: is_simulated || plan.may_lose_power(),
             is_manual: plan.control.is_some(),
             ready: plan.config.nodes.iter().map(|_| watch::Sender::new(0)).collect(),
-            ready_timeout: plan.ready_timeout * timeout_scale,
-            healthy_log_lengths: OnceLock::new(),
             power: Mutex::default(),
             last_crashed: Mutex::default(),
-            has_had_disk_fault: false.into(),
             follows_logs: false.into(),
-            awaits_traps: false.into(),
-            startup_work: OnceLock::new(),
-            healthy_work: OnceLock::new(),
         });
         if cluster.rollout.is_some() {
             cluster.select_previous_release()?;
         }
-        (0..cluster.clients.len()).try_for_each(|client| cluster.start_client_host(client))?;
-        traps.into_iter().try_for_each(|trap| cluster.change_traps(trap))?;
+        (0..cluster.client_hosts.names.len()).try_for_each(|client| cluster.start_client_host(client))?;
+        initial_traps.into_iter().try_for_each(|trap| traps::change(&cluster, trap))?;
         for node in plan.config.absent.iter().filter_map(|name| cluster.node_index(name)) {
-            cluster.set_member_status(node, MemberStatus::Absent);
+            cluster.members.set_status(node, MemberStatus::Absent);
             // The node may never start, and a missing log would count as unsearched.
             let log = cluster.log(node);
             log.parent().map_or(Ok(()), std::fs::create_dir_all)?;
@@ -331,11 +277,6 @@ impl Cluster {
         }
         cluster.start_waiting_nodes(false)?;
         Ok(cluster)
-    }
-
-    /// Extends one of the harness's timeouts on slow hosts.
-    pub(crate) fn scaled(&self, timeout: Duration) -> Duration {
-        timeout * self.timeout_scale
     }
 
     /// Stops or continues a host's process, and returns when the kernel shows it.
@@ -357,18 +298,12 @@ impl Cluster {
         })
     }
 
-    /// The log path of a client host.
-    pub(crate) fn client_log(&self, client: usize) -> PathBuf {
-        let name = self.client_names.get(client).map(Host::as_str).unwrap_or_default();
-        self.directory.join("clients").join(name).join("log")
-    }
-
     /// A host's process, if it has one.
     pub(crate) fn process(&self, host: &str) -> Option<Arc<dyn Process>> {
         if let Some(node) = self.node_index(host) {
             return self.nodes[node].lock().process.clone();
         }
-        self.client_process(self.client_index(host)?)
+        self.client_hosts.process(self.client_hosts.index(host)?)
     }
 
     /// The site's ID for a host's process, if it has one.
@@ -417,6 +352,11 @@ impl Cluster {
         f(self.process(host).as_deref())
     }
 
+    /// Whether every node is a running member. The peers of a missing node are right to retry.
+    fn is_whole(&self) -> bool {
+        (0..self.nodes.len()).all(|node| self.is_up(node) && self.members.status(node) == MemberStatus::Member)
+    }
+
     /// The index of a node.
     pub(crate) fn node_index(&self, host: &str) -> Option<usize> {
         self.node_names.iter().position(|name| name == host)
@@ -426,7 +366,9 @@ impl Cluster {
     pub(crate) fn cpu_times(&self) -> (Duration, Duration) {
         let nodes =
             self.nodes.iter().filter_map(|node| node.lock().process.as_ref().map(|process| process.cpu_time())).sum();
-        let clients = (0..self.clients.len()).filter_map(|client| Some(self.client_process(client)?.cpu_time())).sum();
+        let clients = (0..self.client_hosts.names.len())
+            .filter_map(|client| Some(self.client_hosts.process(client)?.cpu_time()))
+            .sum();
         (nodes, clients)
     }
 
@@ -435,30 +377,9 @@ impl Cluster {
         data_directory(&self.directory, host)
     }
 
-    /// A node's disk, if the run may inject disk faults.
-    pub(crate) fn disk(&self, node: usize) -> Option<&Arc<dyn Disk>> {
-        self.disks.get(node)
-    }
-
-    /// Periodically records the sync count of each disk, until the future is dropped. Returns at once if no disks are
-    /// mounted.
+    /// Periodically records the counters of the disks, until the future is dropped.
     pub(crate) async fn sample_disks(self: Arc<Self>) {
-        while !self.disks.is_empty() {
-            for (host, disk) in self.node_names.iter().zip(&self.disks) {
-                let value = disk.counters().syncs as f64;
-                self.recorder.record(EventKind::Sample(Sample { host: host.clone(), what: "syncs".into(), value }));
-            }
-            tokio::time::sleep(DISK_SAMPLE_INTERVAL).await;
-        }
-    }
-
-    /// Unmounts the data directories. All nodes must have stopped.
-    fn unmount(&self) {
-        for disk in &self.disks {
-            if let Err(e) = disk.unmount() {
-                tracing::warn!("{e}");
-            }
-        }
+        self.disks.sample(&self.node_names, &self.recorder).await;
     }
 
     /// Kills every process and unmounts the disks.
@@ -466,10 +387,10 @@ impl Cluster {
         for node in 0..self.nodes.len() {
             self.kill_node(node)?;
         }
-        for client in 0..self.clients.len() {
-            self.kill_client_host(client)?;
+        for client in 0..self.client_hosts.names.len() {
+            self.client_hosts.kill(client)?;
         }
-        self.unmount();
+        self.disks.unmount();
         Ok(())
     }
 }

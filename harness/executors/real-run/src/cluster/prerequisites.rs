@@ -14,7 +14,7 @@ impl Cluster {
             Some(rollout) if self.is_previous_release(node) => &rollout.previous_prerequisites,
             _ => &self.prerequisites,
         };
-        all[node].iter().copied().filter(|other| self.is_member(other.node))
+        all[node].iter().copied().filter(|other| self.members.contains(other.node))
     }
 
     /// The prerequisites that have been ready, and are not now.
@@ -42,7 +42,7 @@ impl Cluster {
         let mut order = Vec::new();
         for _ in 0..self.nodes.len() {
             let is_next = |node: &usize| {
-                self.is_member(*node)
+                self.members.contains(*node)
                     && !order.contains(node)
                     && self.prerequisites(*node).all(|one| order.contains(&one.node))
             };

@@ -25,17 +25,15 @@ fn find_socket(directory: &Path, seen: &Path, depth: usize) -> Option<PathBuf> {
     })
 }
 
-impl Cluster {
-    /// A line for an error message about the clients, starting with a line break. Empty if no socket is hidden.
-    pub(crate) fn hidden_socket_note(&self) -> String {
-        let note = |name: &Host| {
-            let socket = find_socket(&self.site.own_tmp(name)?, Path::new("/tmp"), MAX_DEPTH)?;
-            Some(format!(
-                "\nClients cannot see the socket {} of {name}, because each node has a private /tmp. If the client \
-                 uses that socket, connect to `{{address}}` instead.",
-                socket.display()
-            ))
-        };
-        self.node_names.iter().find_map(note).unwrap_or_default()
-    }
+/// A line for an error message about the clients, starting with a line break. Empty if no socket is hidden.
+pub(crate) fn hidden_socket_note(cluster: &Cluster) -> String {
+    let note = |name: &Host| {
+        let socket = find_socket(&cluster.site.own_tmp(name)?, Path::new("/tmp"), MAX_DEPTH)?;
+        Some(format!(
+            "\nClients cannot see the socket {} of {name}, because each node has a private /tmp. If the client \
+             uses that socket, connect to `{{address}}` instead.",
+            socket.display()
+        ))
+    };
+    cluster.node_names.iter().find_map(note).unwrap_or_default()
 }

@@ -113,7 +113,7 @@ impl Cluster {
     pub(crate) fn end_disturbance(&self, fault: u64) {
         if let Some(ended) = self.disturbances.lock().get_mut(&fault) {
             let stale = self.target.dns_ttl().filter(|_| matches!(ended.kind, Kind::NewAddress | Kind::Failover));
-            ended.until = Some(Instant::now() + self.recovery + stale.unwrap_or_default());
+            ended.until = Some(Instant::now() + self.timeouts.recovery + stale.unwrap_or_default());
         }
     }
 
@@ -168,7 +168,7 @@ impl Cluster {
             Some(RestartPolicy::OnFailure(limit)) => !is_clean && limit.is_none_or(|limit| count < limit),
             Some(_) => false,
         };
-        if !is_allowed || !self.is_member(node) {
+        if !is_allowed || !self.members.contains(node) {
             return None;
         }
         if policy.is_some() && is_clean {

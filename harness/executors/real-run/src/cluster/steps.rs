@@ -23,7 +23,14 @@ type OnStart<'a> = &'a (dyn Fn(&Arc<dyn Process>) + Sync);
 impl Cluster {
     /// A request to run a step about a node on that node's own host.
     pub(crate) fn step_request(&self, step: Step, node: usize, timeout: Duration) -> StepRequest {
-        StepRequest { step, node, host: node, id: None, state: self.node_state(node), timeout: self.scaled(timeout) }
+        StepRequest {
+            step,
+            node,
+            host: node,
+            id: None,
+            state: self.members.node_state(node),
+            timeout: self.timeouts.scaled(timeout),
+        }
     }
 
     /// Executes a step once. The processes that it leaves behind are killed.
@@ -108,7 +115,7 @@ impl Cluster {
         let process = started.await??;
         on_start(&process);
         let (_sender, mut receiver) = frames::open(control(name, &*process)?)?;
-        let frame = tokio::time::timeout(request.timeout + self.scaled(RESULT_GRACE), receiver.next()).await;
+        let frame = tokio::time::timeout(request.timeout + self.timeouts.scaled(RESULT_GRACE), receiver.next()).await;
         // A remote host sends the command's assertions before it replies.
         let asked = process.clone();
         tasks::blocking(move || asked.state()).await?;

@@ -11,6 +11,7 @@ use duress_deploy_api::ProcessState;
 use duress_scheduler::{FenceDecision, OutageCause};
 
 use super::excuses::{Excuse, ExitKind};
+use super::log_errors;
 use super::{Cluster, DataChange, Node};
 use crate::RunError;
 use crate::tasks;
@@ -84,7 +85,7 @@ impl Cluster {
         }
         self.end_leadership(node, &state);
         let Some(process) = state.take_process() else { return };
-        let status = process.wait(self.scaled(Duration::from_secs(2))).ok().flatten();
+        let status = process.wait(self.timeouts.scaled(Duration::from_secs(2))).ok().flatten();
         let _ = process.kill();
         let excuse = self.excuse(node, &state, status.map_or(ExitKind::Orderly, ExitKind::of));
         state.exits += 1;
@@ -94,7 +95,7 @@ impl Cluster {
         // A program that exits on purpose usually says why.
         let is_deliberate = status.is_some_and(|exit| exit.0 != 0 && ExitKind::of(exit) != ExitKind::Defect);
         let explained = || {
-            let last_error = is_deliberate.then(|| self.last_error_line(node)).flatten();
+            let last_error = is_deliberate.then(|| log_errors::last_error_line(self, node)).flatten();
             NodeExit::new(ending.clone(), last_error.map(Into::into)).with_backtrace(process.backtrace())
         };
         if let Some(excuse) = &excuse {
@@ -153,7 +154,7 @@ impl Cluster {
         // Fencing in progress has taken the process but is not recorded yet.
         let _power = self.power.lock();
         let state = self.nodes[node].lock();
-        let maintenance = self.maintenance_reason(node);
+        let maintenance = self.members.maintenance_reason(node);
         let scheduler = self.scheduler.lock();
         if maintenance.is_some() {
             maintenance

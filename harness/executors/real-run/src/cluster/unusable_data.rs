@@ -27,7 +27,7 @@ impl Cluster {
     pub(crate) async fn exclude_refusing_nodes(&self) -> Infallible {
         loop {
             for node in (0..self.nodes.len()).filter(|node| self.refuses_data(*node)) {
-                self.set_member_status(node, MemberStatus::Unconfirmed);
+                self.members.set_status(node, MemberStatus::Unconfirmed);
                 self.scheduler.notify(|scheduler, _| scheduler.leave_down(node));
             }
             tokio::time::sleep(POLL_INTERVAL).await;

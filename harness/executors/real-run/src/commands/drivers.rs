@@ -92,7 +92,7 @@ impl Commands {
         let may_kill =
             || kills && schedule.commands().all(|command| self.results.lock().succeeded.contains_key(&command));
         let drained = async { while !may_kill() && running.join_next().await.is_some() {} };
-        let limit = self.time_limit_of_tests().unwrap_or(self.cluster.scaled(self.plan.timeout));
+        let limit = self.time_limit_of_tests().unwrap_or(self.cluster.timeouts.scaled(self.plan.timeout));
         let is_in_time = timeout(limit, drained).await.is_ok();
         // An ordinary test may wait forever for a reply that a fault has lost.
         let is_expected = is_in_time || kills || self.plan.is_for_project();

@@ -162,7 +162,7 @@ impl Commands {
             self.end_holds(None).await;
             return false;
         }
-        sleep_until(healed + self.cluster.recovery * RECOVERIES_PER_HOLD).await;
+        sleep_until(healed + self.cluster.timeouts.recovery * RECOVERIES_PER_HOLD).await;
         let Some(round) = self.holds.lock().round.take() else { return false };
         let control = Control {
             requests: round.executions.iter().map(|(moment, execution)| (*moment, execution.request)).collect(),

@@ -166,14 +166,18 @@ impl Commands {
     fn available_nodes(&self, command: usize) -> Vec<usize> {
         let TestCommand { step, nodes, .. } = &self.all[command];
         let is_available = |node: &usize| {
-            if step.runs_on_client() { self.cluster.is_member(*node) } else { self.cluster.accepts_commands(*node) }
+            if step.runs_on_client() {
+                self.cluster.members.contains(*node)
+            } else {
+                self.cluster.accepts_commands(*node)
+            }
         };
         nodes.iter().copied().filter(is_available).collect()
     }
 
     async fn execute_alone(&self, command: usize) -> CommandRecord {
         let late = async {
-            sleep(self.cluster.scaled(self.plan.timeout)).await;
+            sleep(self.cluster.timeouts.scaled(self.plan.timeout)).await;
             CommandStatus::Unfinished
         };
         self.execute(command, late).await
@@ -238,10 +242,10 @@ impl Commands {
         session.assign(node);
         let mut record = self.planned(command);
         let host =
-            if step.runs_on_client() { &cluster.client_names[session.client] } else { &cluster.node_names[node] };
+            if step.runs_on_client() { &cluster.client_hosts.names[session.client] } else { &cluster.node_names[node] };
         record.host = host.clone();
         let (op, began) = (Op::on(Function::other(kind.name()), name.clone(), Value::Nil), Instant::now());
-        let invocation = session.invocation(op.clone(), &cluster.client_names, &cluster.node_names);
+        let invocation = session.invocation(op.clone(), &cluster.client_hosts.names, &cluster.node_names);
         record.started = cluster.recorder.record(EventKind::Invoke(invocation));
         let log = log_name(host, number);
         let (status, ending) = tokio::select! {

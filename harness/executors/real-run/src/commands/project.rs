@@ -154,7 +154,7 @@ impl Commands {
     pub(crate) async fn pass_after_round(&self) -> bool {
         let cluster = &self.cluster;
         let began = Instant::now();
-        let mut limit = cluster.scaled(cluster.recovery);
+        let mut limit = cluster.timeouts.scaled(cluster.timeouts.recovery);
         for command in self.of_kind(CommandKind::is_final) {
             let mut streak = self.streak(command);
             let mut backoff = Backoff::default();
@@ -183,7 +183,7 @@ impl Commands {
         let is_final_test = |command: &usize| self.is_project_test(*command) && self.all[*command].kind.is_final();
         let Some(tests) = (0..self.all.len()).find(is_final_test) else { return StepVerdict::Unknown };
         let (name, began) = (format!("after-{deployed}.log"), Instant::now());
-        let mut limit = self.cluster.scaled(self.cluster.recovery);
+        let mut limit = self.cluster.timeouts.scaled(self.cluster.timeouts.recovery);
         let mut streak = self.streak(tests);
         let mut backoff = Backoff::default();
         let mut is_late = false;
@@ -217,7 +217,7 @@ impl Commands {
     /// Executes a command once, without a trace in the history. Its output goes to the `log` of its host.
     pub(super) async fn passes_unrecorded(&self, command: usize, log: &str) -> bool {
         let cluster = &self.cluster;
-        let limit = self.time_limit_of_tests().unwrap_or(cluster.scaled(self.plan.timeout));
+        let limit = self.time_limit_of_tests().unwrap_or(cluster.timeouts.scaled(self.plan.timeout));
         let TestCommand { step, nodes, .. } = &self.all[command];
         let host = self.unrecorded_host(command);
         let log = format!("actions/{host}/{log}");
@@ -228,7 +228,7 @@ impl Commands {
 
     fn unrecorded_host(&self, command: usize) -> &Host {
         let TestCommand { step, nodes, .. } = &self.all[command];
-        if step.runs_on_client() { &self.cluster.client_names[0] } else { &self.cluster.node_names[nodes[0]] }
+        if step.runs_on_client() { &self.cluster.client_hosts.names[0] } else { &self.cluster.node_names[nodes[0]] }
     }
 
     /// `None` unless the command is the audit, which runs only once the health checks and the tests pass.
@@ -254,7 +254,7 @@ impl Commands {
 
     /// The time after which the tests hang.
     pub(super) fn time_limit_of_tests(&self) -> Option<Duration> {
-        Some(self.duration_of_tests()? * MAX_SLOWDOWN + self.cluster.scaled(self.cluster.recovery))
+        Some(self.duration_of_tests()? * MAX_SLOWDOWN + self.cluster.timeouts.scaled(self.cluster.timeouts.recovery))
     }
 
     /// One pass is enough, except for the final execution of tests that have also run under a fault.
@@ -268,7 +268,7 @@ impl Commands {
     /// Held executions may be in the way of a slow recovery. If so, ends them, and returns the time since the recovery
     /// `began` that gives the target its whole limit without them.
     async fn limit_without_holds(&self, began: Instant) -> Option<Duration> {
-        let recovery = self.cluster.scaled(self.cluster.recovery);
+        let recovery = self.cluster.timeouts.scaled(self.cluster.timeouts.recovery);
         (began.elapsed() > recovery / 2 && self.abandon_holds().await).then(|| began.elapsed() + recovery)
     }
 
@@ -277,7 +277,7 @@ impl Commands {
         let own = &self.all[command];
         let hangs_after = self.time_limit_of_tests().filter(|_| self.is_project_test(command));
         let began = Instant::now();
-        let mut limit = self.cluster.scaled(self.cluster.recovery);
+        let mut limit = self.cluster.timeouts.scaled(self.cluster.timeouts.recovery);
         let mut streak = self.streak(command);
         let mut backoff = Backoff::default();
         let mut failures = 0;
@@ -311,7 +311,8 @@ impl Commands {
                 return record;
             }
             if own.kind == CommandKind::First {
-                sleep(began.elapsed().clamp(FIRST_RETRY_DELAY, FIRST_RETRY_DELAY + self.cluster.recovery / 3)).await;
+                sleep(began.elapsed().clamp(FIRST_RETRY_DELAY, FIRST_RETRY_DELAY + self.cluster.timeouts.recovery / 3))
+                    .await;
             } else {
                 let log = log_name(&record.host, self.results.lock().executions);
                 sleep(backoff.next(began.elapsed(), limit, self.last_line_of_audit(command, &log))).await;

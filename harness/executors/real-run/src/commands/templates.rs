@@ -24,13 +24,13 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_SEARCHED_BYTES: u64 = 64 << 20;
 
 pub(super) async fn wait_for_setup(cluster: &Cluster) -> Result<(), RunError> {
-    let deadline = Instant::now() + cluster.ready_timeout;
+    let deadline = Instant::now() + cluster.timeouts.ready;
     while !(0..cluster.node_names.len()).any(|node| has_reported_setup(cluster, node)) {
         if Instant::now() >= deadline {
             return Err(RunError::Commands(format!(
                 "no container reported `setup_complete` within {:?}. Read their logs, raise `target.within`, or set \
                  `workload.setup_complete: false` to start once they are ready",
-                cluster.ready_timeout
+                cluster.timeouts.ready
             )));
         }
         sleep(POLL_INTERVAL).await;

@@ -62,7 +62,7 @@ impl Nemesis {
     /// Picks another host with fault-free links to probe `host` from. Falls back to `host` itself if other faults
     /// isolate it.
     fn witness(&self, host: &Host, state: &super::FaultState) -> Host {
-        let mut others = self.cluster.node_names.iter().chain(&self.cluster.client_names);
+        let mut others = self.cluster.node_names.iter().chain(&self.cluster.client_hosts.names);
         others.find(|other| *other != host && state.links.is_open_between(host, other)).unwrap_or(host).clone()
     }
 
@@ -75,7 +75,7 @@ impl Nemesis {
         new: Ipv4Addr,
     ) -> Result<(String, bool), RunError> {
         let site = &self.cluster.site;
-        for timeout in EXTRA_WAITS.map(|longer| PROBE_TIMEOUT + self.cluster.scaled(longer)) {
+        for timeout in EXTRA_WAITS.map(|longer| PROBE_TIMEOUT + self.cluster.timeouts.scaled(longer)) {
             if site.answers(witness, new, timeout)? {
                 let gone = !site.answers(witness, old, timeout)?;
                 let still = if gone { "is unreachable" } else { "is still reachable" };

@@ -124,7 +124,7 @@ impl Nemesis {
     /// The nodes that a finished membership change has left outside the cluster.
     fn unconfirmed_nodes(&self, fault: &InjectedFault) -> Vec<usize> {
         let changed = self.nodes_of(fault).into_iter().filter(|_| fault.resolved.effect.kind().changes_membership());
-        changed.filter(|node| !self.cluster.is_member(*node)).collect()
+        changed.filter(|node| !self.cluster.members.contains(*node)).collect()
     }
 
     fn nodes_of(&self, fault: &InjectedFault) -> Vec<usize> {
@@ -210,7 +210,7 @@ impl Nemesis {
     async fn start_and_wait(&self, node: usize, deadline: &mut Deadline<'_>) -> Result<(), StartFailure> {
         let cluster = &self.cluster;
         let exits = cluster.exits(node);
-        while !cluster.is_ready(node) && cluster.member_status(node) != MemberStatus::Absent {
+        while !cluster.is_ready(node) && cluster.members.status(node) != MemberStatus::Absent {
             if !cluster.is_up(node) {
                 if cluster.exits(node) > exits {
                     let log = format!("nodes/{}/log", cluster.node_names[node]);
@@ -230,7 +230,7 @@ impl Nemesis {
 
     /// Like [`start_and_wait`](Self::start_and_wait), with the target's time limit for readiness.
     async fn restart(&self, node: usize) -> Result<(), StartFailure> {
-        self.start_and_wait(node, &mut Deadline::after(&self.cluster, self.cluster.ready_timeout)).await
+        self.start_and_wait(node, &mut Deadline::after(&self.cluster, self.cluster.timeouts.ready)).await
     }
 
     async fn kill(&self, node: usize) -> Result<(), String> {

@@ -165,7 +165,7 @@ impl Nemesis {
             let earlier_ppm = clock_skew::ppm(&all[..all.len().saturating_sub(1)], *kind);
             problems.extend(before.and_then(|at| measurement.jump_problem(by, at.ahead_ns, at.at_ns, earlier_ppm)));
             if expects_reads && seen.reads(clock) == 0 {
-                let (clock, timeout_ms) = (kind.name(), self.cluster.scaled(WATCH_TIMEOUT).as_millis());
+                let (clock, timeout_ms) = (kind.name(), self.cluster.timeouts.scaled(WATCH_TIMEOUT).as_millis());
                 problems.push(format!("no process of {host} read the {clock} clock within {timeout_ms} ms"));
             }
             measurement.metrics(&mut findings.metrics);
@@ -186,13 +186,14 @@ impl Nemesis {
     /// Watches a host's process until the thresholds in `enough` are met. If the process exits, watches its successor
     /// if that starts in time. Retries while the program is still loading.
     async fn watch_clocks(&self, host: &Host, enough: &[SamplingGoal]) -> Result<Option<ClockSamples>, RunError> {
-        let deadline = Instant::now() + self.cluster.scaled(WATCH_TIMEOUT);
+        let deadline = Instant::now() + self.cluster.timeouts.scaled(WATCH_TIMEOUT);
         loop {
             let last = Instant::now() >= deadline;
             if let Some(process) = self.cluster.process_id(host) {
                 let (cluster, name, enough) = (self.cluster.clone(), host.clone(), enough.to_vec());
-                let watch =
-                    move || cluster.site.clocks()?.watch(&name, process, cluster.scaled(WATCH_TIMEOUT), &enough);
+                let watch = move || {
+                    cluster.site.clocks()?.watch(&name, process, cluster.timeouts.scaled(WATCH_TIMEOUT), &enough)
+                };
                 match blocking(watch).await? {
                     Ok(seen) => return Ok(Some(seen)),
                     Err(e) => {

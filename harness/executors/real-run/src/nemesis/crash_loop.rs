@@ -44,7 +44,7 @@ impl CrashLoop {
 
     /// Waits for the first kill, with a timeout. Returns the number of kills.
     pub(super) async fn wait_for_first_kill(&self, cluster: &Cluster) -> u64 {
-        let deadline = Instant::now() + cluster.scaled(FIRST_KILL_TIMEOUT);
+        let deadline = Instant::now() + cluster.timeouts.scaled(FIRST_KILL_TIMEOUT);
         let kills = || self.shared.kills.load(Ordering::Relaxed);
         while kills() == 0 && Instant::now() < deadline && self.result.is_empty() {
             tokio::time::sleep(Duration::from_millis(1)).await;

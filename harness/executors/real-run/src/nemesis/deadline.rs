@@ -82,7 +82,7 @@ impl Nemesis {
                 {
                     return Ok(findings);
                 }
-                if Instant::now() >= due + self.cluster.scaled(GRACE) {
+                if Instant::now() >= due + self.cluster.timeouts.scaled(GRACE) {
                     let why =
                         "the probes had not finished when the fault was due to be healed; increase its `duration`";
                     return Ok(FaultFindings { problems: vec![why.into()], ..FaultFindings::default() });

@@ -7,7 +7,6 @@ mod usage;
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
@@ -102,7 +101,7 @@ impl DiskFaultState {
 
 impl Nemesis {
     fn disk(&self, host: &Host) -> Result<Arc<dyn Disk>, RunError> {
-        let disk = self.cluster.node_index(host).and_then(|node| self.cluster.disk(node)).cloned();
+        let disk = self.cluster.node_index(host).and_then(|node| self.cluster.disks.get(node)).cloned();
         disk.ok_or_else(|| RunError::Harness(format!("{host} has no disk that supports faults")))
     }
 
@@ -137,7 +136,7 @@ impl Nemesis {
             }
             HostFault::Disk(disk_fault) | HostFault::ScopedDisk(disk_fault, _) => {
                 let scope = fault.as_disk().map_or(DiskScope::ALL, |(_, scope)| scope);
-                self.cluster.has_had_disk_fault.store(true, Ordering::SeqCst);
+                self.cluster.disks.note_fault();
                 for host in &resolved.hosts {
                     match rules::rule(number, disk_fault, scope, self.seed_of("share", number, host)) {
                         Some(rule) => state.disks.rules.entry(host.clone()).or_default().push(rule),
@@ -375,7 +374,7 @@ impl Nemesis {
         state: &super::FaultState,
     ) -> Result<Result<String, String>, RunError> {
         let node = self.node(host)?;
-        let deadline = Instant::now() + self.cluster.ready_timeout;
+        let deadline = Instant::now() + self.cluster.timeouts.ready;
         let is_faulty =
             state.disks.conditions(host) != DiskConditions::default() || !state.disks.rules(host).is_empty();
         if state.processes.is_down(host) || is_faulty {
@@ -384,12 +383,12 @@ impl Nemesis {
         loop {
             // The node may react to the last failed call only now.
             if self.cluster.is_halted(node) {
-                self.cluster.repair_node(node, self.cluster.ready_timeout).await?;
+                self.cluster.repair_node(node, self.cluster.timeouts.ready).await?;
             }
             if !self.cluster.is_up(node) {
                 return Ok(Ok(format!("{host} is down because of another fault")));
             }
-            let ready = self.cluster.wait_ready(node, self.cluster.ready_timeout).await;
+            let ready = self.cluster.wait_ready(node, self.cluster.timeouts.ready).await;
             if ready.is_ok() && self.cluster.is_up(node) {
                 return Ok(Ok(format!("{host} is running")));
             }

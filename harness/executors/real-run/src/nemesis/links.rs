@@ -120,7 +120,7 @@ impl Nemesis {
     ) -> Result<Vec<String>, RunError> {
         let links = open_links(resolved, state, port);
         let mut problems = Vec::new();
-        for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
+        for longer in EXTRA_WAITS.map(|wait| self.cluster.timeouts.scaled(wait)) {
             let specs = BurstSpec { count: 10, size: 1400, every: Duration::ZERO, wait: PROBE_TIMEOUT + longer };
             let bursts = self.send_bursts(links.clone(), vec![specs], port).await?;
             let affected = |v: &BurstResult| v.arrived() < v.sent || v.copies + v.damaged + v.overtaken > 0;
@@ -259,7 +259,7 @@ impl Nemesis {
         let rules: Vec<Rule> = links.iter().map(|link| state.rule(link, resolved.port)).collect();
         let max_latency = rules.iter().map(latency_upper_bound).max().unwrap_or_default();
         let mut problems = String::new();
-        for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
+        for longer in EXTRA_WAITS.map(|wait| self.cluster.timeouts.scaled(wait)) {
             let specs = plan_bursts(&fault, links.len(), max_latency + longer);
             if specs.is_empty() {
                 return Ok(false);
@@ -313,7 +313,7 @@ impl Nemesis {
     async fn probe(self: &Arc<Self>, state: &LinkFaultState, port: Option<u16>) -> Result<ProbeSummary, RunError> {
         let mut measured = ProbeSummary::default();
         let rules = Arc::new(state.rules(port));
-        for longer in EXTRA_WAITS.map(|wait| self.cluster.scaled(wait)) {
+        for longer in EXTRA_WAITS.map(|wait| self.cluster.timeouts.scaled(wait)) {
             let (nemesis, rules) = (self.clone(), rules.clone());
             measured = self.on_site(move || nemesis.probe_links(&rules, port, PROBE_TIMEOUT + longer)).await??;
             if measured.problems.is_empty() {

@@ -35,6 +35,9 @@ use tokio::time::Instant;
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
+use crate::cluster::log_errors;
+use crate::cluster::quiet;
+use crate::cluster::traps;
 use crate::commands::Commands;
 use crate::tasks::{BoxFuture, blocking, boxed};
 use crate::{Progress, RunError, RunPlan};
@@ -324,14 +327,14 @@ impl Nemesis {
                 // If the node has exited again during an interruption, that outage has a repair of its own, after a delay.
                 let outage = handle.lock().outage(node);
                 if *state.repairs.entry(node).or_insert(outage) == outage {
-                    let repair = self.cluster.repair_node(node, self.cluster.ready_timeout);
+                    let repair = self.cluster.repair_node(node, self.cluster.timeouts.ready);
                     self.until_heal_or_strike(boxed(repair)).await?;
                 }
                 state.repairs.remove(&node);
                 Ok(Vec::new())
             }
             FaultCommand::SetTrap { .. } | FaultCommand::ClearTrap { .. } => {
-                self.cluster.change_traps(command)?;
+                traps::change(&self.cluster, command)?;
                 Ok(Vec::new())
             }
             // Crash loops run their own timers.
@@ -353,7 +356,7 @@ impl Nemesis {
                 Some("the nodes have no containers that this backend can replace")
             }
             Effect::Hosts(HostFault::DnsFailure(_)) if self.cluster.dns.is_none() => Some("the target has no `dns`"),
-            Effect::Hosts(fault) if fault.disk_model().is_some_and(|model| model != self.cluster.disk_model) => {
+            Effect::Hosts(fault) if fault.disk_model().is_some_and(|model| model != self.cluster.disks.model) => {
                 Some("the disks were mounted with another `model`; only the faults of the scenario can select it")
             }
             _ => None,
@@ -380,9 +383,9 @@ impl Nemesis {
         state.faults.insert(number, active.clone());
         state.current = number;
         let resolved = &active.resolved;
-        self.cluster.end_healthy_logs();
+        log_errors::end_healthy_logs(&self.cluster);
         if self.is_simulated {
-            self.cluster.end_healthy_work();
+            quiet::end_healthy_work(&self.cluster);
         }
         let real = !self.sabotage.iter().any(|kind| kind == resolved.kind);
         if let Effect::Hosts(

@@ -219,9 +219,9 @@ impl Nemesis {
     ) -> Result<(), RunError> {
         *state.crashed.entry(host.clone()).or_default() += 1;
         let cluster = self.cluster.clone();
-        if let Some(client) = cluster.client_index(host) {
+        if let Some(client) = cluster.client_hosts.index(host) {
             if real {
-                blocking(move || cluster.kill_client_host(client)).await??;
+                blocking(move || cluster.client_hosts.kill(client)).await??;
                 self.clients.abandon_calls(client);
             }
             return Ok(());
@@ -237,7 +237,7 @@ impl Nemesis {
     /// Starts a host's process again, unless another fault holds it down.
     pub(super) fn release_hold(&self, host: &Host, state: &mut ProcessFaultState) -> Result<(), RunError> {
         release(&mut state.crashed, host);
-        if let Some(client) = self.cluster.client_index(host) {
+        if let Some(client) = self.cluster.client_hosts.index(host) {
             if !state.crashed.contains_key(host) {
                 self.cluster.start_client_host(client)?;
             }
@@ -325,7 +325,7 @@ impl Nemesis {
             self.cluster.set_limit(node, resource, state.limit(host, resource))?;
         }
         // A node whose allocation just failed may still be about to exit.
-        tokio::time::sleep(self.cluster.scaled(EXIT_GRACE)).await;
+        tokio::time::sleep(self.cluster.timeouts.scaled(EXIT_GRACE)).await;
         for (host, node, limited) in lifted {
             self.cluster.set_hazard(node, Hazard::Limit, false);
             let died = self.cluster.deaths(node) - limited.deaths;

@@ -64,7 +64,7 @@ impl Nemesis {
 
     async fn grant(self: &Arc<Self>, node: usize, request: &Request) {
         let cluster = &self.cluster;
-        let length = request.length() + cluster.scaled(ANSWER_TIME);
+        let length = request.length() + cluster.timeouts.scaled(ANSWER_TIME);
         let postpone = || cluster.scheduler.lock().postpone_faults(length, cluster.scheduler.now());
         // Administrative faults heal in the background, each within its own time limit.
         let _state = loop {

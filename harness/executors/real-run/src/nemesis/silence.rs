@@ -28,7 +28,7 @@ impl Nemesis {
         let mut links: BTreeSet<Link> = BTreeSet::new();
         for host in &resolved.hosts {
             let others =
-                self.cluster.node_names.iter().chain(&self.cluster.client_names).filter(|other| *other != host);
+                self.cluster.node_names.iter().chain(&self.cluster.client_hosts.names).filter(|other| *other != host);
             links.extend(others.flat_map(|other| both_ways(host, other)));
         }
         // Links between client hosts carry nothing, and some backends cannot filter them.

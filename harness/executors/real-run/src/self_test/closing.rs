@@ -22,7 +22,7 @@ pub(crate) async fn run(
     let mut test = ClosingTest::new(working, is_current, config, &mut clients.sessions(), origin.elapsed());
     loop {
         let Some(Request { mut session, op }) = test.next(&mut **generator.lock(), origin.elapsed()) else { break };
-        cluster.avoid_non_members(&mut session);
+        cluster.members.avoid_non_members(&mut session);
         let completion = clients.call(&mut session, op).await;
         clients.sessions().renew_if_indeterminate(&mut session, completion.outcome);
         let pause = test.completed(session, &completion, &mut **generator.lock(), origin.elapsed());
@@ -31,6 +31,6 @@ pub(crate) async fn run(
         }
     }
     for unproven in test.finish() {
-        cluster.recorder.record(unproven.about(&cluster.client_names[0]));
+        cluster.recorder.record(unproven.about(&cluster.client_hosts.names[0]));
     }
 }

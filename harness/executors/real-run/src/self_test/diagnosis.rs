@@ -6,6 +6,7 @@ use std::io::Read;
 use duress_core::history::{Completion, Outcome};
 
 use crate::clients::Clients;
+use crate::cluster::private_tmp;
 
 /// The most bytes of a client's log that are searched for requests. It has only the first ones of each operation.
 const MAX_LOG_BYTES: u64 = 1 << 20;
@@ -80,8 +81,8 @@ fn advice_on_error(code: &str) -> &'static str {
 /// The reason, each operation with its result, the requests and replies that a built-in client has logged, and advice.
 pub(super) fn describe(clients: &Clients, why: &str, transcript: &[Completion]) -> String {
     let mut logs = Vec::new();
-    for client in 0..clients.cluster.client_names.len() {
-        let log = std::fs::File::open(clients.cluster.client_log(client));
+    for client in 0..clients.cluster.client_hosts.names.len() {
+        let log = std::fs::File::open(clients.cluster.client_hosts.log(client));
         // Without the log, the message only lacks the requests.
         _ = log.and_then(|log| log.take(MAX_LOG_BYTES).read_to_end(&mut logs));
     }
@@ -103,7 +104,7 @@ pub(super) fn describe(clients: &Clients, why: &str, transcript: &[Completion]) 
     }
     let advice = transcript.last().and_then(code).map(advice_on_error);
     let advice = advice.or(transcript.iter().find_map(|one| advice_on_result(one.op.name()))).unwrap_or(GENERAL_ADVICE);
-    format!("{text}\n{advice}{}", clients.cluster.hidden_socket_note())
+    format!("{text}\n{advice}{}", private_tmp::hidden_socket_note(&clients.cluster))
 }
 
 fn printable(text: &str) -> String {

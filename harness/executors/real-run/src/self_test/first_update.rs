@@ -70,7 +70,7 @@ impl<'a> Trial<'a> {
 
     /// Performs the next update and reads it back. Returns false if that was inconclusive.
     async fn update(&mut self) -> Result<bool, RunError> {
-        let (began, object, nodes) = (Instant::now(), self.test.object, self.clients.cluster.serving_nodes);
+        let (began, object, nodes) = (Instant::now(), self.test.object, self.clients.cluster.members.serving_nodes);
         let mut failures: Vec<Completion> = Vec::new();
         for _ in 0..MAX_OPERATIONS {
             let Some(op) = self.next() else { break };
@@ -167,7 +167,7 @@ impl<'a> Trial<'a> {
     }
 
     fn has_waited(&self, since: Instant, limit: Duration) -> bool {
-        since.elapsed() >= self.clients.cluster.scaled(limit)
+        since.elapsed() >= self.clients.cluster.timeouts.scaled(limit)
     }
 
     fn slot(&self) -> Slot {
@@ -213,7 +213,7 @@ impl<'a> Trial<'a> {
         }
         if !matches!(op.f, Function::Dequeue | Function::Generate) {
             let mut session = self.clients.sessions().unrecorded(self.session.node);
-            self.clients.cluster.avoid_non_members(&mut session);
+            self.clients.cluster.members.avoid_non_members(&mut session);
             return self.clients.call(&mut session, op.clone()).await;
         }
         let completion = self.clients.perform(&mut self.session, op.clone()).await;

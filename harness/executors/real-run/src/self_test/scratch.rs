@@ -34,13 +34,13 @@ pub(super) async fn run(
     clients: &Clients,
     sequence: impl for<'p> Fn(&'p mut Pass<'_>) -> PassFuture<'p>,
 ) -> Result<(), RunError> {
-    let deadline = Instant::now() + clients.cluster.ready_timeout;
+    let deadline = Instant::now() + clients.cluster.timeouts.ready;
     // The failed pass that got furthest is the most informative, because a replica rejects the very first write.
     let mut furthest: Option<(usize, String)> = None;
-    for attempt in 0..ATTEMPTS_PER_NODE * clients.cluster.serving_nodes {
+    for attempt in 0..ATTEMPTS_PER_NODE * clients.cluster.members.serving_nodes {
         let key = format!("selftest{attempt}");
         let mut session = clients.sessions().unrecorded(attempt);
-        clients.cluster.avoid_non_members(&mut session);
+        clients.cluster.members.avoid_non_members(&mut session);
         let mut pass = Pass { clients, session, attempt, key, transcript: Vec::new() };
         match sequence(&mut pass).await {
             Ok(()) => return Ok(()),
@@ -91,7 +91,7 @@ impl Pass<'_> {
 
     /// Reads the key until it holds `value`. Only the last read stays in the transcript.
     pub(super) async fn expect(&mut self, value: impl Into<Value>, after: &str) -> Result<(), PassFailure> {
-        let (value, deadline) = (value.into(), Instant::now() + self.clients.cluster.scaled(MAX_STALENESS));
+        let (value, deadline) = (value.into(), Instant::now() + self.clients.cluster.timeouts.scaled(MAX_STALENESS));
         loop {
             let read = self.perform(Function::Read, Value::Nil).await;
             if read.outcome == Outcome::Ok && read.result == value {

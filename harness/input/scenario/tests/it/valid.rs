@@ -32,8 +32,9 @@ fn all_plugins() -> PluginCatalog<'static> {
             .collect()
     });
     static WORKLOADS: LazyLock<Vec<&'static dyn duress_core::plugin::Workload>> = LazyLock::new(|| {
-        let others =
-            duress_failure_detection::WORKLOADS.iter().map(|workload| *workload as &dyn duress_core::plugin::Workload);
+        let others = duress_textbook_workloads::failure_detection::WORKLOADS
+            .iter()
+            .map(|workload| *workload as &dyn duress_core::plugin::Workload);
         duress_standard_workloads::definitions().iter().copied().chain(others).collect()
     });
     PluginCatalog { targets: &TARGETS, workloads: &WORKLOADS, judges: duress_catalog::definitions() }

@@ -1,5 +1,6 @@
 //! Variables, anchors, `extends`, `include`, override files and profiles.
 
+use duress_adapter::NodeLauncher;
 use duress_adapter::ProgramAdapter;
 
 use super::*;

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use duress_adapter::ProgramAdapter;
+use duress_adapter::{ClientLauncher, NodeLauncher};
 use duress_core::plugin::admin::Prerequisite;
 use duress_core::plugin::admin::StartCondition::{Healthy, Ready, Started};
 use nix::sys::signal::Signal;
@@ -57,7 +58,9 @@ fn clients_use_the_port_of_each_service() {
         .resolved()
         .unwrap();
     let nodes = [("n1".into(), Ipv4Addr::LOCALHOST), ("n2".into(), Ipv4Addr::LOCALHOST)];
-    let host = Compose.clients(&options, &duress_adapter::HostAddresses { nodes: &nodes, clients: &[] }).unwrap();
+    let host = Compose
+        .clients(&options, &duress_adapter::HostAddresses { nodes: &nodes, clients: &[] }, nodes.len(), &[])
+        .unwrap();
     assert_eq!(host["clients"]["protocol"]["Redis"]["node_ports"], serde_json::json!([7001, 7002]));
 }
 

@@ -82,9 +82,9 @@ impl Nemesis {
     /// An action runs only once, so it waits for a node that is restarting. During start-up it is meant to run early.
     async fn wait_while_restarting(&self, node: usize) {
         let cluster = &self.cluster;
-        let mut deadline = Deadline::after(cluster, cluster.ready_timeout);
+        let mut deadline = Deadline::after(cluster, cluster.timeouts.ready);
         while cluster.scheduler.has_begun()
-            && cluster.is_member(node)
+            && cluster.members.contains(node)
             && !cluster.is_ready(node)
             && !deadline.has_passed()
         {
@@ -110,7 +110,8 @@ impl Nemesis {
             // The crash itself may have made the step fail, so only the exit counts.
             let due = cluster.scheduler.lock().fault(fault.number).and_then(ActiveFault::due);
             let due = due.filter(|_| !cluster.is_manual).map(|due| cluster.scheduler.instant_at(due));
-            let deadline = (Instant::now() + cluster.scaled(plan.timeout)).max(due.unwrap_or_else(Instant::now));
+            let deadline =
+                (Instant::now() + cluster.timeouts.scaled(plan.timeout)).max(due.unwrap_or_else(Instant::now));
             while !self.has_crashed(execution) {
                 if Instant::now() >= deadline {
                     return Err(format!("{evidence}; {host} did not exit, although the action has `crashes: true`"));
@@ -134,7 +135,7 @@ impl Nemesis {
     async fn undo_action(&self, name: &SmolStr, plan: ActionPlan, execution: &Execution) -> Outcome {
         let (cluster, node, step) = (&self.cluster, execution.node, Step::Undo(name.clone()));
         // A failpoint that lives in the process has ended with it, so a request to disable it may fail.
-        let may_fail = plan.crashes || !cluster.is_member(node);
+        let may_fail = plan.crashes || !cluster.members.contains(node);
         let result = if may_fail {
             cluster.run_step(&cluster.step_request(step, node, plan.timeout)).await
         } else {
@@ -155,7 +156,7 @@ impl Nemesis {
         for execution in executions.iter().filter(|execution| !self.has_crashed(execution)) {
             findings.problems.extend(self.kill(execution.node).await.err());
         }
-        sleep(cluster.scaled(LOG_GRACE)).await;
+        sleep(cluster.timeouts.scaled(LOG_GRACE)).await;
         for execution @ &Execution { node, log_length, .. } in executions {
             if self.has_crashed(execution) {
                 let (host, log) = (cluster.node_names[node].clone(), log_length..cluster.log_length(node));

@@ -46,7 +46,7 @@ impl Nemesis {
     }
 
     fn membership_plan(&self, node: usize) -> Result<MembershipPlan, String> {
-        if node >= self.cluster.serving_nodes {
+        if node >= self.cluster.members.serving_nodes {
             return Err(format!("{} belongs to a group, whose membership is fixed", self.cluster.node_names[node]));
         }
         self.cluster.target.membership().ok_or_else(|| "the target does not support membership changes".into())
@@ -55,14 +55,16 @@ impl Nemesis {
     async fn remove_node(&self, node: usize) -> Outcome {
         let (cluster, plan) = (&self.cluster, self.membership_plan(node)?);
         let host = &cluster.node_names[node];
-        if cluster.serving_members() == [node] {
+        if cluster.members.serving() == [node] {
             cluster.scheduler.lock().set_member(node, true);
             return Err(format!("{host} is the last member"));
         }
         // Many systems exit when they learn of their removal.
         cluster.set_maintenance(node, true);
         let removed = self.change(Step::Remove, node, plan).await;
-        cluster.set_member_status(node, if removed.is_ok() { MemberStatus::Absent } else { MemberStatus::Unconfirmed });
+        cluster
+            .members
+            .set_status(node, if removed.is_ok() { MemberStatus::Absent } else { MemberStatus::Unconfirmed });
         cluster.set_maintenance(node, false);
         let evidence = removed.map_err(|why| format!("cannot remove {host}: {why}"))?;
         self.kill(node).await?;
@@ -72,7 +74,7 @@ impl Nemesis {
     async fn add_node(self: &Arc<Self>, node: usize) -> Outcome {
         let (cluster, plan) = (&self.cluster, self.membership_plan(node)?);
         let host = &cluster.node_names[node];
-        if cluster.member_status(node) != MemberStatus::Absent {
+        if cluster.members.status(node) != MemberStatus::Absent {
             return Err(format!("cannot add {host}, which may still be a member"));
         }
         let mut evidence = Vec::new();
@@ -82,7 +84,7 @@ impl Nemesis {
         let failed = |why| format!("cannot add {host}: {why}");
         // No heal may start the node before the cluster knows it.
         cluster.set_held(node, true);
-        cluster.begin_join(node);
+        cluster.members.begin_join(node);
         if plan.has_add {
             evidence.push(self.change(Step::Add, node, plan).await.map_err(failed)?);
         }
@@ -95,7 +97,7 @@ impl Nemesis {
         }
         // The scheduler must know the member before its next exit can be recorded.
         cluster.scheduler.lock().set_member(node, true);
-        cluster.set_member_status(node, MemberStatus::Member);
+        cluster.members.set_status(node, MemberStatus::Member);
         self.restart(node).await.map_err(|failure| failed(failure.describe(host)))?;
         Ok(format!("{host} was added: {}", evidence.join("; ")))
     }
@@ -103,7 +105,7 @@ impl Nemesis {
     /// Starts a new node until it is ready. It may exit meanwhile: etcd does if it cannot reach the other members.
     async fn start_joining(&self, node: usize) -> Outcome {
         let (host, began) = (&self.cluster.node_names[node], Instant::now());
-        let mut deadline = Deadline::after(&self.cluster, self.cluster.ready_timeout);
+        let mut deadline = Deadline::after(&self.cluster, self.cluster.timeouts.ready);
         let mut starts = 1;
         while let Err(failure) = self.start_and_wait(node, &mut deadline).await {
             if matches!(failure, StartFailure::TimedOut) || deadline.has_passed() {
@@ -148,7 +150,7 @@ impl Nemesis {
 
     /// The running members other than `node`, leaders first.
     fn peers(&self, node: usize) -> Vec<usize> {
-        let (mut peers, views) = (self.cluster.serving_members(), self.cluster.node_views());
+        let (mut peers, views) = (self.cluster.members.serving(), self.cluster.node_views());
         peers.retain(|peer| *peer != node && views[*peer].is_up);
         peers.sort_by_key(|peer| std::cmp::Reverse(views[*peer].leader_term));
         peers

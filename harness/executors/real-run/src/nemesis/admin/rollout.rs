@@ -83,7 +83,7 @@ impl Nemesis {
     /// An operator repeats a deployment that another fault may have disturbed, until it fails on a healthy cluster too.
     async fn start_deployed(&self, node: usize) -> Result<(), StartFailure> {
         let began = Instant::now();
-        let mut healthy = Deadline::after(&self.cluster, self.cluster.scaled(self.cluster.recovery));
+        let mut healthy = Deadline::after(&self.cluster, self.cluster.timeouts.scaled(self.cluster.timeouts.recovery));
         loop {
             let is_last = self.cluster.scheduler.begun_faults() == 1 || healthy.has_passed();
             let begun_faults = self.cluster.scheduler.begun_faults();

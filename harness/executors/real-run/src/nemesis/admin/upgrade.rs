@@ -14,8 +14,8 @@ impl Nemesis {
         let _turn = self.reconfiguring.lock().await;
         for &node in nodes {
             let (host, began) = (&self.cluster.node_names[node], Instant::now());
-            if !self.cluster.is_member(node) {
-                self.cluster.set_variant(node, Some(variant.clone()));
+            if !self.cluster.members.contains(node) {
+                self.cluster.members.set_variant(node, Some(variant.clone()));
                 findings.confirmed.push(format!("{host} has left the cluster, and would rejoin as {variant}"));
                 continue;
             }
@@ -32,7 +32,7 @@ impl Nemesis {
 
     async fn upgrade_node(&self, node: usize, variant: &SmolStr) -> Outcome {
         let (cluster, host) = (self.cluster.clone(), &self.cluster.node_names[node]);
-        let previous = cluster.set_variant(node, Some(variant.clone()));
+        let previous = cluster.members.set_variant(node, Some(variant.clone()));
         let stopped = blocking(move || cluster.stop_node(node)).await.and_then(|stopped| stopped);
         let stopped = stopped.map_err(|error| error.to_string())?;
         let began = Instant::now();
@@ -41,7 +41,7 @@ impl Nemesis {
         };
         // The variant may be a mistake in the scenario, for which the target must not be blamed. A panic in the node's
         // log remains a finding.
-        self.cluster.set_variant(node, previous);
+        self.cluster.members.set_variant(node, previous);
         self.kill(node).await?;
         let rollback = match self.restart(node).await {
             Ok(()) => "was rolled back",

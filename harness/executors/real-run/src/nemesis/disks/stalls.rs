@@ -38,7 +38,7 @@ impl Nemesis {
         };
         let mut lifted = Vec::new();
         for host in &resolved.hosts {
-            lifted.extend(self.lift_stall(host, self.cluster.scaled(after), state).await?);
+            lifted.extend(self.lift_stall(host, self.cluster.timeouts.scaled(after), state).await?);
         }
         Ok(lifted)
     }

@@ -71,7 +71,7 @@ impl Nemesis {
     }
 
     fn modifications(&self) -> u64 {
-        let disks = (0..self.cluster.node_names.len()).filter_map(|node| self.cluster.disk(node));
+        let disks = (0..self.cluster.node_names.len()).filter_map(|node| self.cluster.disks.get(node));
         disks.map(|disk| disk.modifications()).sum()
     }
 

@@ -84,7 +84,7 @@ impl Nemesis {
         } else if faults.crashed.contains_key(host) || self.is_halted(host) {
             state == ProcessState::Gone
         } else if state == ProcessState::Gone {
-            self.cluster.node_index(host).is_some_and(|node| self.cluster.maintenance_reason(node).is_some())
+            self.cluster.node_index(host).is_some_and(|node| self.cluster.members.maintenance_reason(node).is_some())
         } else if faults.paused.contains_key(host) {
             state == ProcessState::Stopped
         } else if faults.slowed.contains_key(host) {
@@ -116,7 +116,7 @@ impl Nemesis {
         }
         let began = Instant::now();
         let Some(node) = self.cluster.node_index(host) else { return self.measure_state(host, faults) };
-        match self.cluster.wait_ready(node, self.cluster.ready_timeout).await {
+        match self.cluster.wait_ready(node, self.cluster.timeouts.ready).await {
             Ok(()) => (format!("{host} is ready again after {} ms", began.elapsed().as_millis()), true),
             Err(e) => self.or_excused(host, (e.to_string(), false)),
         }
@@ -135,7 +135,7 @@ impl Nemesis {
             return (format!("{host} was sent no tamper command"), false);
         };
         let (began, mut reported) = (Instant::now(), self.cluster.tampered(node));
-        while reported.order < *sequence && began.elapsed() < self.cluster.scaled(ACK_TIMEOUT) {
+        while reported.order < *sequence && began.elapsed() < self.cluster.timeouts.scaled(ACK_TIMEOUT) {
             if faults.is_down(host) {
                 return self.measure_state(host, faults);
             }
