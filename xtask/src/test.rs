@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn the_summary_counts_ignored_tests_and_names_each_package_once() {
-        let (packaged, others) = (vec![("ssh", "b a"), ("ssh-keygen", "a")], vec![("root", "be root")]);
+        let packaged = vec![("ssh", "b a"), ("ssh-keygen", "a")];
+        let others = vec![("root", "be root")];
         let list = "x::one: test\n\n1 test, 0 benchmarks\ny::two: test\n0 tests, 0 benchmarks\n";
         let expected = "Ignored tests: 2\n  missing packages: apt-get install a b\n  missing root: be root\n";
         assert_eq!(summary(test_names(list).len(), &packaged, &others), expected);

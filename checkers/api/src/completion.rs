@@ -92,7 +92,8 @@ fn refuses_probes<'r>(run: &RunView<'r>) -> Option<&'r Host> {
         probes.entry(&probe.client?.node).or_default().push(probe);
     }
     for (node, own) in probes {
-        let (first, last) = (own.first()?, own.last()?);
+        let first = own.first()?;
+        let last = own.last()?;
         let is_constant = own.iter().all(|one| one.outcome != Outcome::Ok) && first.error == last.error;
         // State machines are not probed during the main phase, and may refuse the first probe while they elect a leader.
         let was_retried = own.iter().any(|one| run.phase_at(one.invoked.index as usize) == Phase::Main);

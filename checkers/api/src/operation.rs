@@ -62,7 +62,8 @@ pub fn token(result: &Value) -> Option<i64> {
 /// Requires the result of a successful lock operation to be an acknowledgement: nil, the echoed argument, a success
 /// word or a token.
 pub fn validate_lock_result(operation: &Operation) -> Result<(), String> {
-    let (result, argument) = (operation.result.as_ref().unwrap_or(&Value::Nil), &operation.op.value);
+    let result = operation.result.as_ref().unwrap_or(&Value::Nil);
+    let argument = &operation.op.value;
     let done = match result {
         Value::Nil | Value::Bool(true) => true,
         _ if result == argument => true,

@@ -41,7 +41,8 @@ pub fn outage(events: &[Event]) -> Option<Outage> {
         }
         None => (signature, problem.to_owned()),
     };
-    let (attempts, waited) = (text::count(attempts, "attempt"), text::span(Duration::from_millis(waited_ms)));
+    let attempts = text::count(attempts, "attempt");
+    let waited = text::span(Duration::from_millis(waited_ms));
     let mut summary = format!("All faults were healed, but `{function}` {problem}: {attempts} in {waited}.");
     if let Some(error) = error {
         summary += &format!(" The last error was `{:.MAX_ERROR_CHARS$}`.", error.trim());

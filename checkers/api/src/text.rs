@@ -130,7 +130,8 @@ pub(crate) fn interval(operation: &Operation) -> String {
 
 /// Describes `n` unsupported operations, citing the first.
 pub fn unsupported(subject: &str, n: usize, first: &Operation) -> String {
-    let (are, location) = (pluralize(n, "is", "are"), first.invoked.location());
+    let are = pluralize(n, "is", "are");
+    let location = first.invoked.location();
     format!("{} {are} not supported for {subject}; the first is at {location}: {}.", count(n, "operation"), first.op)
 }
 

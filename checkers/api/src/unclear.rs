@@ -45,7 +45,9 @@ pub fn check_supported(
         }
         // The first `supported` operations are supported, and the first `unsupported` are not. Doubling before
         // bisecting keeps the cost low for a model that does not fit the history at all.
-        let (mut supported, mut unsupported, mut violation) = (0, run.operations.len(), None);
+        let mut supported = 0;
+        let mut unsupported = run.operations.len();
+        let mut violation = None;
         while unsupported - supported > 1 && !deadline.passed() {
             let length = (supported * 2 + 1).min(supported.midpoint(unsupported));
             let mut part = prefix(run, length);
@@ -80,7 +82,8 @@ pub fn check_supported(
 /// The history as it was just before operation `length` began.
 fn prefix<'r>(run: &Run<'r>, length: usize) -> Run<'r> {
     let cut = run.spans[length].invoked;
-    let (mut operations, mut spans) = (run.operations[..length].to_vec(), run.spans[..length].to_vec());
+    let mut operations = run.operations[..length].to_vec();
+    let mut spans = run.spans[..length].to_vec();
     for (operation, span) in operations.iter_mut().zip(&mut spans) {
         if span.completed.is_none_or(|end| end >= cut) {
             make_indeterminate(operation);

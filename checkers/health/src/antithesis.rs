@@ -120,7 +120,10 @@ impl Assertions {
     }
 
     fn read_lines(&mut self, source: &Source, mut contents: impl BufRead) -> io::Result<()> {
-        let (mut bytes, mut damaged, mut size, mut is_cut) = (Vec::new(), None, 0, false);
+        let mut bytes = Vec::new();
+        let mut damaged = None;
+        let mut size = 0;
+        let mut is_cut = false;
         for number in 1_u64.. {
             bytes.clear();
             let length = contents.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
@@ -172,7 +175,8 @@ impl Assertions {
 
     fn add(&mut self, node: &str, record: &Value) -> Option<()> {
         let id = printable(record["id"].as_str().or(record["message"].as_str())?);
-        let (hit, must_hit) = (record["hit"].as_bool()?, record["must_hit"].as_bool()?);
+        let hit = record["hit"].as_bool()?;
+        let must_hit = record["must_hit"].as_bool()?;
         let holds = record["condition"].as_bool()?;
         let (is_reached, has_failed) = match record["assert_type"].as_str()? {
             _ if id == CGO_NOTICE => return Some(()),
@@ -214,8 +218,10 @@ impl Assertions {
 
     /// The verdict: invalid if an assertion failed, otherwise unknown if records may be missing.
     pub fn examination(self) -> Report {
-        let (reached, marks) = (self.marks.values().filter(|is_reached| **is_reached).count(), self.marks.len());
-        let (signatures, mut failures) = (self.signatures(), self.failures.iter().map(|(_, description)| description));
+        let reached = self.marks.values().filter(|is_reached| **is_reached).count();
+        let marks = self.marks.len();
+        let signatures = self.signatures();
+        let mut failures = self.failures.iter().map(|(_, description)| description);
         let mut report = match failures.next() {
             Some(description) => Report::invalid(NAME, description),
             None => {
@@ -254,7 +260,8 @@ fn with_quoted_floats(line: &str) -> Cow<'_, str> {
 }
 
 fn describe(node: &str, id: &str, record: &Value) -> String {
-    let (location, details) = (&record["location"], &record["details"]);
+    let location = &record["location"];
+    let details = &record["details"];
     let file = location["file"].as_str().filter(|file| !file.is_empty());
     let place = file.map(|file| printable(&format!("{file}:{}", location["begin_line"])));
     let has_details = details.as_object().map_or(!details.is_null(), |fields| !fields.is_empty());

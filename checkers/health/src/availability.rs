@@ -35,7 +35,8 @@ impl Availability {
             let is_prompt = request.ordinary || request.latency() < WINDOW;
             windows(if is_prompt { request.invoked } else { request.ended }, request.ended)
         };
-        let (mut overall, mut by_node) = (Windows::default(), Groups::<Host, Windows>::default());
+        let mut overall = Windows::default();
+        let mut by_node = Groups::<Host, Windows>::default();
         run.header.iter().flat_map(|header| &header.nodes).for_each(|node| _ = by_node.entry(Some(node)));
         for request in load.requests.iter().filter(|request| request.served || request.ordinary) {
             overall.push(serving(request));
@@ -70,7 +71,8 @@ impl Windows {
 
     fn count(mut self) -> u64 {
         self.0.sort_unstable_by_key(|range| range.start);
-        let (mut count, mut through) = (0, 0);
+        let mut count = 0;
+        let mut through = 0;
         for range in self.0 {
             count += range.end.saturating_sub(range.start.max(through));
             through = through.max(range.end);

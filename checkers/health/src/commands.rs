@@ -94,7 +94,8 @@ impl Checker for TestCommands {
     }
 
     fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
-        let (records, mut all) = (CommandRecord::all(run.events), BTreeMap::<&str, Executions<'_>>::new());
+        let records = CommandRecord::all(run.events);
+        let mut all = BTreeMap::<&str, Executions<'_>>::new();
         for timed @ (_, record) in &records {
             let one = all.entry(&record.name).or_default();
             (one.is_final, one.meets_faults) = (record.kind.is_final(), record.kind.meets_faults());

@@ -30,7 +30,8 @@ fn excused_errors<'r>(run: &Run<'r>) -> Vec<(&'r Host, Time)> {
 
 /// Whether a node has exited repeatedly, but has then stayed up. Its exits cannot explain an outage at the end of the run.
 pub(crate) fn has_ended(run: &Run<'_>, node: &Host) -> bool {
-    let (mut times, mut restarted) = (BTreeSet::new(), Time::default());
+    let mut times = BTreeSet::new();
+    let mut restarted = Time::default();
     for fault in run.faults.iter().filter(|fault| is_exit(fault) && fault.hosts.contains(node)) {
         times.extend(fault.start);
         restarted = restarted.max(fault.end.unwrap_or(run.end));
@@ -44,7 +45,8 @@ pub(crate) fn has_ended(run: &Run<'_>, node: &Host) -> bool {
 /// A node that its policy was still restarting after errors at the end of the run. The delay between restarts grows to a
 /// minute, so a run can end before one of these exits has lost its excuse.
 pub(crate) fn restarting_node<'r>(run: &Run<'r>) -> Option<&'r Host> {
-    let (healed, errors) = (run.phase_start(Phase::Recovery)?, excused_errors(run));
+    let healed = run.phase_start(Phase::Recovery)?;
+    let errors = excused_errors(run);
     let mut examined = BTreeSet::new();
     for (node, time) in errors.iter().rev() {
         if *time < healed || !examined.insert(node) {

@@ -68,13 +68,16 @@ fn exits(run: &Run<'_>) -> Vec<Exit> {
         let backtrace = exit_of(&details, fault).map(|exit| exit.backtrace.clone()).unwrap_or_default();
         let place = own_functions(&backtrace).next().map(|function| format!("Crash in {function}: "));
         let description = place.unwrap_or_default() + &fault.what;
-        let (node, time) = (fault.hosts.first().cloned(), fault.start.unwrap_or_default());
+        let node = fault.hosts.first().cloned();
+        let time = fault.start.unwrap_or_default();
         Exit { node, time, description, signature: signature(&details, fault), backtrace }
     });
     let sidecars = run.events.iter().filter_map(|event| match &event.kind {
         EventKind::Fact(fact) => {
             let exit = SidecarExit::from_fact(fact).filter(|exit| !exit.expected)?;
-            let (node, name, sentence) = (&exit.node, &exit.name, describe(&exit));
+            let node = &exit.node;
+            let name = &exit.name;
+            let sentence = describe(&exit);
             let description = format!("{sentence}; see nodes/{node}/{name}.log");
             Some(Exit {
                 node: None,
@@ -130,7 +133,9 @@ pub(crate) struct LoggedCrash {
 
 /// The unexpected exits of nodes, in order.
 pub(crate) fn logged(run: &Run<'_>) -> Vec<LoggedCrash> {
-    let (details, logs, mut crashes) = (FaultDetails::all(run.events), CrashLog::all(run.events), Vec::new());
+    let details = FaultDetails::all(run.events);
+    let logs = CrashLog::all(run.events);
+    let mut crashes = Vec::new();
     for fault in run.faults.iter().filter(|fault| fault.kind == EXIT) {
         let log = logs.iter().find(|(_, one)| one.fault == fault.fault).map_or(0..0, |(_, one)| one.log.clone());
         let node = fault.hosts.first().cloned().unwrap_or_default();

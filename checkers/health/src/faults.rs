@@ -138,7 +138,8 @@ fn examine(
     report.explanation.extend(undrawn.map(|kind| format!("The plan drew no {kind} fault for this seed.")));
     if !uncounted.is_empty() {
         let kinds = Vec::from_iter(uncounted.iter().map(|fault| fault.kind.as_str()).collect::<BTreeSet<_>>());
-        let (count, kinds) = (uncounted.len(), kinds.join(", "));
+        let count = uncounted.len();
+        let kinds = kinds.join(", ");
         report.caveats.push(format!("{count} of {faults} met no call or connection, and tested nothing: {kinds}."));
     }
     explain_losses(run, &mut report);
@@ -218,7 +219,8 @@ fn is_idle_by_chance(run: &RunView<'_>, idle: &FaultSpan) -> bool {
 
 fn skipped_members(fault: &FaultSpan) -> Option<String> {
     let skipped = marked(fault, history::Evidence::MEMBERS_SKIPPED)?.measured[history::Evidence::MEMBERS_SKIPPED];
-    let (name, members) = (fault.what.clone(), text::count(skipped as usize, "selected member"));
+    let name = fault.what.clone();
+    let members = text::count(skipped as usize, "selected member");
     Some(format!("Fault {} ({name}) left out {members} that another fault kept down.", fault.fault))
 }
 

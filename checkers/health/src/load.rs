@@ -60,7 +60,8 @@ pub(crate) struct Load<'r> {
 
 impl<'r> Load<'r> {
     pub(crate) fn new(run: &'r RunView<'_>, (start, end): (Time, Time)) -> Load<'r> {
-        let (mut requests, mut functions) = (Vec::with_capacity(run.operation_count()), Groups::default());
+        let mut requests = Vec::with_capacity(run.operation_count());
+        let mut functions = Groups::default();
         let mut names = Vec::new();
         for at in 0..run.operation_count() {
             let o = run.operation(at);
@@ -172,7 +173,8 @@ fn gaps(requests: &[Request<'_>]) -> Vec<Gap> {
     }
     let skip_until =
         |next: usize, time: u64| next + requests[next..].iter().take_while(|one| one.invoked < time).count();
-    let (mut gaps, mut next) = (Vec::new(), 0);
+    let mut gaps = Vec::new();
+    let mut next = 0;
     for (from, to, reply) in periods {
         if requests.get(next).is_some_and(|request| request.invoked < from) {
             gaps.push(Gap { requests: (next, skip_until(next, from)), resumed: Some((from, reply)) });
@@ -214,7 +216,9 @@ mod tests {
         for seed in 0..300 {
             let request = |step: u64| {
                 let draw = |what: u64, below: u64| Seed(seed).decide(&[what, step]).below(below);
-                let (invoked, served, function) = (step * 10, draw(0, 8) > 0, draw(1, 2) as u32);
+                let invoked = step * 10;
+                let served = draw(0, 8) > 0;
+                let function = draw(1, 2) as u32;
                 Request { invoked, ended: invoked + draw(2, 60), served, ordinary: served, node: None, function }
             };
             let mut requests: Vec<_> = (0..seed % 40).map(request).collect();

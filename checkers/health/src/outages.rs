@@ -59,7 +59,8 @@ fn stalls(Load { requests, gaps, .. }: &Load<'_>) -> Vec<Stall> {
     for &Gap { requests: (mut next, end), resumed } in gaps {
         let until = resumed.map_or(u64::MAX, |(at, _)| at);
         while next < end && until - requests[next].invoked >= MIN_OUTAGE {
-            let (from, resolution) = (requests[next].invoked, resolution(requests, next));
+            let from = requests[next].invoked;
+            let resolution = resolution(requests, next);
             // The stall ends early if clients are idle for longer than the resolution.
             let mut busy_until = from;
             while next < end && requests[next].invoked.saturating_sub(busy_until) <= resolution {
@@ -125,7 +126,8 @@ impl<'l> Outages<'l> {
             return None;
         }
         let downtime: u64 = self.stalls.iter().map(|stall| stall.to - stall.from).sum();
-        let (uptime, outages) = (observed.saturating_sub(downtime), self.stalls.len() as u64);
+        let uptime = observed.saturating_sub(downtime);
+        let outages = self.stalls.len() as u64;
         let share = uptime as f64 / observed as f64;
         metrics.extend([("outages".into(), outages as f64), ("uptime_share".into(), share)]);
         let mut time = |name: &'static str, nanos: Option<u64>| {

@@ -57,7 +57,8 @@ pub(crate) fn report(load: &Load<'_>, overall: Duration, report: &mut Report) {
             continue;
         }
         report.set_metric(format_smolstr!("{name}_longest_outage_ms"), length.as_secs_f64() * 1e3);
-        let (start, span) = (text::span(Duration::from_nanos(streak.from)), text::span(length));
+        let start = text::span(Duration::from_nanos(streak.from));
+        let span = text::span(length);
         if length >= MIN_NOTABLE && length > overall * 2 {
             report.caveats.push(format!("No `{name}` succeeded for {span} from {start}, while other operations did."));
         }

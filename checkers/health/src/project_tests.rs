@@ -94,7 +94,8 @@ impl Checker for ProjectTests {
         let mut failures = Vec::new();
         let mut shortfall = all.is_empty().then(|| "The run did not reach its final commands.".to_owned());
         for Executions { last, attempts, passed, ended, .. } in &all {
-            let (name, description) = (&last.name, last.description.replace(char::is_control, " "));
+            let name = &last.name;
+            let description = last.description.replace(char::is_control, " ");
             match last.status {
                 CommandStatus::Succeeded => {}
                 // An interrupted run may have had attempts left.

@@ -44,7 +44,8 @@ impl Checker for ServiceLevel {
     }
 
     fn with(&self, options: &Opts) -> Option<Box<dyn Checker>> {
-        let (max_latency, max_messages) = (options.maybe_duration(LATENCY.name), options.maybe_number(MESSAGES.name));
+        let max_latency = options.maybe_duration(LATENCY.name);
+        let max_messages = options.maybe_number(MESSAGES.name);
         let fallback = (max_latency.is_none() && max_messages.is_none()).then_some(99.0);
         let min_available = options.maybe_number(AVAILABLE.name).or(fallback);
         Some(Box::new(ServiceLevel { min_available, max_latency, max_messages }))

@@ -60,7 +60,8 @@ impl Checker for Stats {
         let run = &run.view();
         let main = main_phase(run);
         let totals = Totals::new(run, main);
-        let (kinds, throughput) = (&totals.functions, totals.throughput);
+        let kinds = &totals.functions;
+        let throughput = totals.throughput;
         let [ok, fail, info] =
             kinds.values().fold([0, 0, 0], |[ok, fail, info], kind| [ok + kind.ok, fail + kind.fail, info + kind.info]);
         let total = ok + fail + info;
@@ -75,7 +76,8 @@ impl Checker for Stats {
             && run.operations().all(|one| one.op.is_probe() || CommandKind::named(one.op.name()).is_some());
 
         // Probes and final reads do not count towards the minimum.
-        let (invoked, succeeded) = (totals.invoked_in_main, totals.succeeded_in_main);
+        let invoked = totals.invoked_in_main;
+        let succeeded = totals.succeeded_in_main;
         let served = succeeded * 2 > invoked;
         let class = if served { Class::Inconclusive } else { Class::Unavailable };
         let shortfall = ((succeeded as u64) < self.min_ok).then(|| {
@@ -257,7 +259,8 @@ fn sent(run: &RunView<'_>, counter: &str, main: (Time, Time)) -> Option<f64> {
         if sample.what != counter {
             continue;
         }
-        let (now, value) = (event.time, sample.value);
+        let now = event.time;
+        let value = sample.value;
         let known = hosts.entry(&sample.host).or_insert(Counted { since: now, last: (now, value), sum: 0.0 });
         known.sum += if value >= known.last.1 { value - known.last.1 } else { value };
         known.last = (now, value);
@@ -348,7 +351,8 @@ fn recoveries(run: &RunView<'_>) -> Vec<Recovery> {
     let mut latest_first: Vec<&mut Recovery> = found.iter_mut().collect();
     latest_first.sort_by_key(|one| std::cmp::Reverse(one.at));
     // Only our own histories have faults, and their operations are in order of time.
-    let (mut next, mut earliest) = (run.operation_count(), None);
+    let mut next = run.operation_count();
+    let mut earliest = None;
     for recovery in latest_first {
         while let Some(one) =
             next.checked_sub(1).map(|at| run.operation(at)).filter(|one| one.invoked_at() >= recovery.at)

@@ -33,7 +33,8 @@ struct Outcomes {
 
 impl Outcomes {
     fn stats(mut self) -> FunctionStats {
-        let (ok, mut below) = (self.ok.len(), 0);
+        let ok = self.ok.len();
+        let mut below = 0;
         let latencies = (ok > 0).then(|| {
             PERCENTILES.map(|(_, per_mille)| {
                 let rank = (ok * per_mille).div_ceil(1000) - 1;
@@ -68,13 +69,17 @@ pub(crate) struct Totals<'r> {
 impl<'r> Totals<'r> {
     pub(crate) fn new(run: &RunView<'r>, main: (Time, Time)) -> Totals<'r> {
         let mut functions: Groups<'r, Function, (Outcomes, Attempts)> = Groups::default();
-        let (mut errors, mut nodes) = (Groups::default(), Groups::default());
+        let mut errors = Groups::default();
+        let mut nodes = Groups::default();
         // Probes never reach a Maelstrom node.
         let with_probes = !is_maelstrom(run);
-        let (mut totals, mut ended_in_main, mut ignored) = (Totals::default(), 0usize, Outcomes::default());
+        let mut totals = Totals::default();
+        let mut ended_in_main = 0usize;
+        let mut ignored = Outcomes::default();
         for at in 0..run.operation_count() {
             let operation = run.operation(at);
-            let (is_probe, is_ok) = (operation.op.is_probe(), operation.outcome == Outcome::Ok);
+            let is_probe = operation.op.is_probe();
+            let is_ok = operation.outcome == Outcome::Ok;
             let (outcomes, attempts) = functions.entry(Some(operation.op.f));
             let outcomes = if with_probes || !is_probe { outcomes } else { &mut ignored };
             if !is_probe {
@@ -84,7 +89,8 @@ impl<'r> Totals<'r> {
                 totals.invoked_in_main += 1;
                 totals.succeeded_in_main += usize::from(is_ok);
             }
-            let (start, end) = (operation.invoked_at(), operation.completed_at());
+            let start = operation.invoked_at();
+            let end = operation.completed_at();
             if is_ok {
                 outcomes.ok.push(end.unwrap_or(start).0.saturating_sub(start.0));
                 ended_in_main += usize::from(!is_probe && end.is_some_and(|end| (main.0..main.1).contains(&end)));

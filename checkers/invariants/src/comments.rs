@@ -65,7 +65,8 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             };
             let unexpected: Vec<&Value> = elements.iter().filter(|id| invoked(id).is_none()).collect();
             if !unexpected.is_empty() {
-                let (ids, description) = (list_values(&unexpected), describe_op(operation));
+                let ids = list_values(&unexpected);
+                let description = describe_op(operation);
                 findings.add_violation(
                     AnomalyKind::Unexpected,
                     format!("No operation wrote {ids}{}, which {description} returned.", of_key(key)),
@@ -79,7 +80,8 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             let seen: HashSet<&Value> = elements.iter().collect();
             let missing: Vec<&Value> = before.iter().map(|(_, id)| *id).filter(|id| !seen.contains(id)).collect();
             if let Some(first) = missing.first() {
-                let (early, late) = (writes[*first], writes[last]);
+                let early = writes[*first];
+                let late = writes[last];
                 let lines = vec![
                     format!("Earlier write: {}", describe_op(&history.operations[early])),
                     format!("Later write: {}", describe_op(&history.operations[late])),

@@ -22,7 +22,8 @@ pub(crate) const CONSENSUS: InvariantChecker = InvariantChecker {
 
 fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let (mut decided, mut answers) = (0, 0);
+    let mut decided = 0;
+    let mut answers = 0;
     for (key, operations) in by_key(history) {
         // The first proposal of each value.
         let mut proposed: HashMap<&Value, usize> = HashMap::new();

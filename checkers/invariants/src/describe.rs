@@ -26,7 +26,8 @@ pub(crate) fn describe_op(operation: &Operation) -> String {
 
 /// `between 1.204s and 1.310s`, or `at 1.204s` if both times round to the same text.
 pub(crate) fn period(from: Time, to: Time) -> String {
-    let (from, to) = (from.to_string(), to.to_string());
+    let from = from.to_string();
+    let to = to.to_string();
     if from == to { format!("at {from}") } else { format!("between {from} and {to}") }
 }
 

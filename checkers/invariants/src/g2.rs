@@ -36,7 +36,8 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
     let legal = keys.values().filter(|inserts| inserts.len() == 1).count();
     for (key, inserts) in &keys {
         if let [first, second, ..] = inserts[..] {
-            let (a, b) = (describe_op(&history.operations[first]), describe_op(&history.operations[second]));
+            let a = describe_op(&history.operations[first]);
+            let b = describe_op(&history.operations[second]);
             let n = text::count(inserts.len(), "insert");
             findings.add_violation(
                 AnomalyKind::named("g2"),

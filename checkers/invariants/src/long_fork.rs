@@ -142,10 +142,12 @@ fn forks(
         // Sorted by size, each read must contain the previous one.
         reads.sort_by_key(|(seen, at)| (seen.len(), *at));
         for pair in reads.windows(2) {
-            let ((few, first), (many, second)) = (&pair[0], &pair[1]);
+            let (few, first) = &pair[0];
+            let (many, second) = &pair[1];
             let Some(only) = few.iter().find(|key| many.binary_search(key).is_err()) else { continue };
             let Some(other) = many.iter().find(|key| few.binary_search(key).is_err()) else { continue };
-            let (a, b) = (describe_op(&history.operations[*first]), describe_op(&history.operations[*second]));
+            let a = describe_op(&history.operations[*first]);
+            let b = describe_op(&history.operations[*second]);
             let lines = vec![format!("{a} saw {only} but not {other}"), format!("{b} saw {other} but not {only}")];
             let adds = [only, other].into_iter().filter_map(|key| Some(writes.get(*key)?.0));
             let core = [*first, *second].into_iter().chain(adds).collect();

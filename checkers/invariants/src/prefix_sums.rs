@@ -18,7 +18,8 @@ impl FenwickTree {
 
     /// The sum of the counts before `index`.
     pub(crate) fn before(&self, index: usize) -> usize {
-        let (mut at, mut sum) = (index, 0);
+        let mut at = index;
+        let mut sum = 0;
         while at > 0 {
             sum += self.0[at];
             at -= at & at.wrapping_neg();

@@ -19,7 +19,9 @@ pub(crate) const UNIQUE_IDS: InvariantChecker =
 fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
     let mut issued: HashMap<(Option<&Value>, &Value), usize> = HashMap::new();
-    let (mut acknowledged, mut duplicates, mut missing_id) = (0, 0, 0);
+    let mut acknowledged = 0;
+    let mut duplicates = 0;
+    let mut missing_id = 0;
     let mut twice = std::collections::HashSet::new();
     for (at, operation) in history.operations.iter().enumerate() {
         if operation.op.f != Function::Generate {
@@ -34,7 +36,8 @@ fn check(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> 
         if let Some(first) = issued.get(&(operation.op.key.as_ref(), id)) {
             duplicates += 1;
             twice.insert((operation.op.key.as_ref(), id));
-            let (first, again) = (*first, describe_op(operation));
+            let first = *first;
+            let again = describe_op(operation);
             let message =
                 format!("ID {id} was generated twice: {} and {again}.", describe_op(&history.operations[first]));
             findings.add_violation(AnomalyKind::Duplicated, message, vec![first, at]);

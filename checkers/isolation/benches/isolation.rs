@@ -140,7 +140,8 @@ fn read() {
             best = took;
         }
     }
-    let (seconds, size) = (best.iter().sum::<Duration>().as_secs_f64(), text.len() >> 20);
+    let seconds = best.iter().sum::<Duration>().as_secs_f64();
+    let size = text.len() >> 20;
     println!("{READ:<28} {size:>9} MiB  {micro:>10} ops  {best:.0?}: {:.1} M ops/s", micro as f64 / seconds / 1e6);
 }
 

@@ -348,7 +348,8 @@ impl LevelCheck<'_, '_> {
                 OrderResult::Fails(core) => {
                     let evidence = subhistory::smallest(facts.history, core, rule, level.order(), self.limits);
                     self.violates(level);
-                    let (order, evidence) = (level.order(), AnomalyEvidence::Together(evidence));
+                    let order = level.order();
+                    let evidence = AnomalyEvidence::Together(evidence);
                     self.report.anomalies.push(Anomaly { phenomenon, order, count: 1, evidence });
                 }
                 OrderResult::OutOfTime => return Err(OutOfTime),

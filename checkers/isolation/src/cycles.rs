@@ -249,7 +249,8 @@ impl CyclicSubgraph {
         let mut edges = Vec::with_capacity(graph.size() * 2);
         for node in 0..graph.nodes() as u32 {
             for edge in graph.from(node) {
-                let (to, kind) = (edge.to() * 2, edge.kind());
+                let to = edge.to() * 2;
+                let kind = edge.kind();
                 if kind == DependencyKind::Anti {
                     edges.push((node * 2, to + 1, kind));
                 } else {

@@ -142,7 +142,8 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
         // Limit the number of transactions described for long cycles.
         const MAX_LISTED: usize = 12;
         for transaction in numbered.iter().take(MAX_LISTED) {
-            let (description, location) = ((self.description)(*transaction), (self.location)(*transaction));
+            let description = (self.description)(*transaction);
+            let location = (self.location)(*transaction);
             lines.push(format!("{}: {description} ({location})", name(*transaction)));
         }
         if numbered.len() > MAX_LISTED {
@@ -172,7 +173,8 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
     }
 
     fn link(&self, link: &CycleEdge, name: &dyn Fn(u32) -> String) -> String {
-        let (from, to) = (name(link.from), name(link.to));
+        let from = name(link.from);
+        let to = name(link.to);
         match link.because {
             EdgeEvidence::Read { version } => format!("{to} observed {from}'s {}", self.write(version)),
             EdgeEvidence::Missed { seen, missed } => {
@@ -186,7 +188,8 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
                 format!("{from} did not see {to}'s {} ({found})", self.write(missed))
             }
             EdgeEvidence::Overwrote { earlier, later, seen_by } => {
-                let (write, earlier) = (self.write(later), self.value(earlier));
+                let write = self.write(later);
+                let earlier = self.value(earlier);
                 let shown = match seen_by {
                     NONE if self.read.history.key_order != KeyOrder::Unknown => "the assumed key order requires".into(),
                     NONE => "their commit timestamps show".to_string(),
@@ -206,7 +209,9 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
     }
 
     fn illegal_read(&self, anomaly: &Anomaly, reader: u32, version: u32, name: &dyn Fn(u32) -> String) -> String {
-        let (reader, value, key) = (name(reader), self.value(version), self.key_of(version));
+        let reader = name(reader);
+        let value = self.value(version);
+        let key = self.key_of(version);
         let writer = name(self.read.history.writer[version as usize]);
         match anomaly.phenomenon {
             Phenomenon::G1a => format!("{reader} read {value} of {key}, but its writer {writer} aborted"),
@@ -219,7 +224,9 @@ impl<'a, 'h> AnomalyExplainer<'a, 'h> {
     }
 
     fn pair(&self, phenomenon: Phenomenon, first: u32, second: u32, key: u32, name: &dyn Fn(u32) -> String) -> String {
-        let (first, second, key) = (name(first), name(second), self.key(key));
+        let first = name(first);
+        let second = name(second);
+        let key = self.key(key);
         match phenomenon {
             Phenomenon::IncompatibleOrder if self.read.history.kind == TransactionKind::Register => {
                 format!("{second} read the initial state of {key} after {first} had read or written a later version")

@@ -78,7 +78,8 @@ impl AccessRows {
 
     #[inline]
     pub(crate) fn row(&self, transaction: u32) -> &[KeyVersion] {
-        let (from, to) = (self.first[transaction as usize], self.first[transaction as usize + 1]);
+        let from = self.first[transaction as usize];
+        let to = self.first[transaction as usize + 1];
         &self.accesses[from as usize..to as usize]
     }
 }
@@ -177,7 +178,8 @@ impl<'h> HistoryFacts<'h> {
     /// Every list that a transaction read, without its own appends at the end. The reader observed the writers
     /// of all these elements. Each list comes with the number of external reads that precede it.
     pub(crate) fn observed_lists(&self, reader: u32) -> impl Iterator<Item = (u32, &'h [u32])> {
-        let (history, reads) = (self.history, self.reads.row(reader));
+        let history = self.history;
+        let reads = self.reads.row(reader);
         let mut external = 0;
         history.steps(reader).iter().filter_map(move |step| {
             let StepOp::List { from, length } = step.what else { return None };

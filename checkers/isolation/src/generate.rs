@@ -193,7 +193,8 @@ impl SimulatedDatabase<'_> {
         let mut busy = 0;
         // Plant in the middle third, surrounded by other transactions.
         let planted_at = left / 3 + self.decide(0, 0, 0).below(u64::from(left / 3 + 1)) as u32;
-        let (mut planted, mut position) = (planted, None);
+        let mut planted = planted;
+        let mut position = None;
         let mut turn = 0;
         while left > 0 || busy > 0 {
             if left <= planted_at
@@ -277,7 +278,8 @@ impl SimulatedDatabase<'_> {
             .iter()
             .filter(|step| step.key == key && matches!(step.what, StepOp::Write(_)));
         let (own, last) = (own.clone().count() as u32, own.next_back().map(|step| step.what));
-        let (from, length) = (self.keys[key as usize].from, self.length(key, moment) + own);
+        let from = self.keys[key as usize].from;
+        let length = self.length(key, moment) + own;
         let op = match (self.options.kind, last) {
             (TransactionKind::ListAppend, _) => StepOp::List { from, length },
             (TransactionKind::Register, Some(StepOp::Write(version))) => StepOp::Read(version),

@@ -61,7 +61,8 @@ fn overwrote(facts: &HistoryFacts<'_>, from: u32, to: u32) -> Option<EdgeEvidenc
 
 /// The reader that proves a version was overwritten, or [`NONE`] if only commit timestamps do.
 fn witness(facts: &HistoryFacts<'_>, key: u32, earlier: u32) -> u32 {
-    let (history, longest) = (facts.history, facts.witness[key as usize]);
+    let history = facts.history;
+    let longest = facts.witness[key as usize];
     let saw = |reader: u32| {
         history.steps(reader).iter().filter(|step| step.key == key).any(|step| match step.what {
             StepOp::List { from, length } => history.list(from, length).contains(&earlier),

@@ -222,7 +222,9 @@ impl<'h> TransactionEncoder<'h, '_> {
                 self.objects.intern(0, value, || next as u32)
             }
         };
-        let (builder, keys, longest) = (&mut self.builder, &mut self.keys, &mut self.longest);
+        let builder = &mut self.builder;
+        let keys = &mut self.keys;
+        let longest = &mut self.longest;
         self.known_keys.intern(object_number, key, || {
             keys.push((object, key));
             longest.push((0, 0));
@@ -233,7 +235,8 @@ impl<'h> TransactionEncoder<'h, '_> {
 
     #[inline]
     fn version(&mut self, key: u32, value: &'h Value) -> u32 {
-        let (builder, values) = (&mut self.builder, &mut self.values);
+        let builder = &mut self.builder;
+        let values = &mut self.values;
         self.versions.intern(key, value, || {
             values.push(value);
             builder.version(key)
@@ -358,7 +361,8 @@ pub fn read<'h>(
         return Err(InvalidTransaction { operation: read.history.writer[*version as usize] as usize, why: reason });
     }
     let Some(Reused { version, first, again }) = reused else { return Ok(read) };
-    let (value, line) = (short(&read.value(version)), operations[first as usize].invoked.line);
+    let value = short(&read.value(version));
+    let line = operations[first as usize].invoked.line;
     let reason = format!("the transaction at line {line} already wrote {value} to the same key");
     Err(InvalidTransaction { operation: again as usize, why: reason })
 }

@@ -79,7 +79,8 @@ pub fn sets(operations: &[Operation]) -> Result<Vec<Operation>, InvalidTransacti
         let register = |verb, key: &Value, element: &Value, value| {
             Value::Vector(vec![Value::keyword(verb), Value::Vector(vec![element.clone(), key.clone()]), value])
         };
-        let (mut requested, mut seen) = (Vec::new(), Vec::new());
+        let mut requested = Vec::new();
+        let mut seen = Vec::new();
         for step in steps {
             match step {
                 SetStep::Add(key, element) => {

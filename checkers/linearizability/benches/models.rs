@@ -45,11 +45,13 @@ fn main() {
     for (name, request) in rows.iter().filter(|(name, _)| name.contains(&filter)) {
         let Ok(generated) = imported(name, Seed(1), request) else { continue };
         let Some(model) = named(name) else { continue };
-        let (mut best, mut processor) = (Duration::MAX, Duration::MAX);
+        let mut best = Duration::MAX;
+        let mut processor = Duration::MAX;
         let mut verdict = String::new();
         let begun = Instant::now();
         for _ in 0..if request.operations > 10_000 { 3 } else { 20 } {
-            let (start, spent) = (Instant::now(), cpu_time());
+            let start = Instant::now();
+            let spent = cpu_time();
             let report = model.check(&Run::imported(&generated.history), &Settings::default());
             best = best.min(start.elapsed());
             processor = processor.min(cpu_time() - spent);
@@ -66,7 +68,8 @@ fn main() {
         }
         let anomaly = request.anomaly.as_deref().unwrap_or("-");
         let millis = |time: Duration| time.as_secs_f64() * 1e3;
-        let (wall, cpu) = (millis(best), millis(processor));
+        let wall = millis(best);
+        let cpu = millis(processor);
         println!("{name:<16} {anomaly:<12} {:>9} {wall:>10.2} {cpu:>10.2}  {verdict}", request.operations);
     }
 }

@@ -22,7 +22,8 @@ fn main() {
         let options = RegisterOptions { operations, keys, values, clients: 5, ..RegisterOptions::default() };
         let history = registers(Seed(1), &options).history;
         let (time, [early, late]) = feed(&history);
-        let (rate, [early, late]) = (f64::from(operations) / time.as_secs_f64(), [early, late].map(|b| b as f64 / 1e3));
+        let rate = f64::from(operations) / time.as_secs_f64();
+        let [early, late] = [early, late].map(|b| b as f64 / 1e3);
         println!("{name:<36} {rate:>14.0} {early:>14.0} {late:>14.0}");
     }
 }

@@ -153,8 +153,8 @@ impl PartitionTotals {
             return Report::no_observations(checker);
         }
         let on = registers.map_or(String::new(), |all| format!(" on {all}"));
-        let (operations, are) =
-            (text::count(self.completed, "operation"), text::pluralize(self.completed, "is", "are"));
+        let operations = text::count(self.completed, "operation");
+        let are = text::pluralize(self.completed, "is", "are");
         Report::valid(checker, format!("{operations}{on} {are} linearizable."))
     }
 }
@@ -186,7 +186,10 @@ pub(crate) fn check(
 
     let completed = sizes.iter().map(|(_, completed)| completed).sum();
     let mut totals = PartitionTotals { partitions: sizes.len(), completed, undecided: Vec::new(), observed };
-    let (mut invalid, mut progress, mut conflict, mut unfounded) = (Vec::new(), Vec::new(), None, None);
+    let mut invalid = Vec::new();
+    let mut progress = Vec::new();
+    let mut conflict = None;
+    let mut unfounded = None;
     for (partition, (answer, (_, completed))) in answers.iter().zip(&sizes).enumerate() {
         match answer {
             PartitionVerdict::Valid | PartitionVerdict::Uncertified => {}

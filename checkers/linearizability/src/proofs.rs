@@ -189,7 +189,8 @@ pub(crate) fn lock(entries: &Entries<Lock>) -> Option<ViolationProof> {
     let sorted_events = sorted_events(entries);
     let since = |from: u64| {
         // [releases, acquires] that definitely and that possibly took effect since `from`.
-        let (mut definite, mut possible) = ([0i64; 2], [0i64; 2]);
+        let mut definite = [0i64; 2];
+        let mut possible = [0i64; 2];
         for at in (0..entries.len()).filter(|at| entries[*at].invoked < from && end(*at) >= from) {
             possible[usize::from(takes(at))] += 1;
         }
@@ -202,7 +203,8 @@ pub(crate) fn lock(entries: &Entries<Lock>) -> Option<ViolationProof> {
             if !returns {
                 continue;
             }
-            let (taken, given) = (definite[1] - possible[0], definite[0] - possible[1]);
+            let taken = definite[1] - possible[0];
+            let given = definite[0] - possible[1];
             // The lock starts free, so one excess release suffices.
             let least_given = if from == 0 { 1 } else { 2 };
             if taken >= 2 || given >= least_given {
@@ -222,8 +224,8 @@ pub(crate) fn lock(entries: &Entries<Lock>) -> Option<ViolationProof> {
         false => entries[*at].invoked <= to && end(*at) >= from,
     };
     let calls: Vec<usize> = (0..entries.len()).filter(is_involved).collect();
-    let (acquires, releases) =
-        (calls.iter().filter(|at| takes(**at)).count(), calls.iter().filter(|at| !takes(**at)).count());
+    let acquires = calls.iter().filter(|at| takes(**at)).count();
+    let releases = calls.iter().filter(|at| !takes(**at)).count();
     let times = |n: usize| if n == 1 { "once".to_string() } else { format!("{n} times") };
     let describe = |verb: &str, n: usize| match n {
         0 => format!("not {verb}"),
@@ -249,8 +251,10 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<ViolationProof> {
     let between = |first: Option<&(u64, usize, i128)>, last: &(u64, usize, i128), among: &[usize]| {
         let (from_sure, from_may, base) =
             first.map_or((0, 0, 0), |(end, at, count)| (*end, entries[*at].invoked, *count));
-        let (to_sure, to_may) = (entries[last.1].invoked, last.0);
-        let (mut low, mut high) = (base, base);
+        let to_sure = entries[last.1].invoked;
+        let to_may = last.0;
+        let mut low = base;
+        let mut high = base;
         let mut adds = Vec::new();
         for (at, entry) in among.iter().map(|at| (*at, &entries[*at])) {
             let CounterOp::Add(amount) = entry.op else { continue };
@@ -286,7 +290,8 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<ViolationProof> {
     let whole = last.and_then(|at| between(None, &reads[at], &among));
     let until = last.map_or(reads.len(), |at| at + 1);
     let near = &reads[until.saturating_sub(LOOKBACK_CALLS)..until];
-    let (from, to) = (near.iter().map(|read| entries[read.1].invoked).min()?, near.last()?.0);
+    let from = near.iter().map(|read| entries[read.1].invoked).min()?;
+    let to = near.last()?.0;
     among.retain(|at| end(*at) >= from && entries[*at].invoked <= to);
     let shorter = near.iter().rev().take(LOOKBACK_CALLS / 2).flat_map(|read| {
         let before = near.iter().rev().filter(|first| first.0 < entries[read.1].invoked).take(MAX_PROOF_CALLS);
@@ -298,7 +303,8 @@ pub(crate) fn counter(entries: &Entries<Counter>) -> Option<ViolationProof> {
 /// The first read to return a count outside the range reachable from the start.
 fn first_miscount(entries: &Entries<Counter>) -> Option<usize> {
     // Sums of [increments, decrements] over invoked calls and over completed calls.
-    let (mut started, mut completed) = ([0i128; 2], [0i128; 2]);
+    let mut started = [0i128; 2];
+    let mut completed = [0i128; 2];
     let mut sure_at_call = BTreeMap::new();
     for (_, returns, at) in sorted_events(entries) {
         match (entries[at].op, returns, entries[at].returned) {

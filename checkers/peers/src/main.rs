@@ -105,7 +105,9 @@ fn is_linearizable(history: &History) -> bool {
 
 /// The best time of several runs, and the verdict.
 fn best<I>(input: impl Fn() -> I, check: impl Fn(I) -> bool) -> (Duration, bool) {
-    let (mut best, mut total, mut valid) = (Duration::MAX, Duration::ZERO, false);
+    let mut best = Duration::MAX;
+    let mut total = Duration::ZERO;
+    let mut valid = false;
     for _ in 0..5 {
         let input = input();
         let start = Instant::now();

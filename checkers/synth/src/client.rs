@@ -194,7 +194,8 @@ impl<'s, S: ModelSampler> Generation<'s, S> {
         let mut held = vec![0u32; clients];
         // Indeterminate operations that are yet to take effect.
         let mut floating: Vec<usize> = Vec::new();
-        let (mut step, mut busy) = (0u64, 0);
+        let mut step = 0u64;
+        let mut busy = 0;
         let mut idle_steps = 0u32;
         while (self.invocations.len() as u32) < self.request.operations || busy > 0 {
             step += 1;
@@ -314,7 +315,8 @@ impl<'s, S: ModelSampler> Generation<'s, S> {
     /// Applies an operation. Returns false if it blocks.
     fn effect(&mut self, op: usize) -> bool {
         let PendingOp { key, op: input, .. } = &self.invocations[op];
-        let (key, invoked) = (*key, self.operations[op].invoked.index);
+        let key = *key;
+        let invoked = self.operations[op].invoked.index;
         let late = op >= self.request.operations as usize / 2;
         let planting = self.request.anomaly.as_deref().filter(|_| late && self.planted.is_none());
         let before = planting.map(|_| self.objects[key].clone());

@@ -107,7 +107,8 @@ pub(crate) fn register(op: &Operation) -> (Cells, Cells) {
 
 /// The cells that a transaction read and wrote.
 pub(crate) fn transaction(op: &Operation) -> (Cells, Cells) {
-    let (mut read, mut written) = (Vec::new(), Vec::new());
+    let mut read = Vec::new();
+    let mut written = Vec::new();
     let steps = result(op).unwrap_or(&op.op.value).as_sequence().unwrap_or_default();
     for step in steps {
         match step.as_sequence() {
@@ -125,7 +126,8 @@ pub(crate) fn transaction(op: &Operation) -> (Cells, Cells) {
 /// Proves that a lock was granted while it was held.
 pub(crate) fn held(ops: &KeyOperations<'_>, planted: usize, owned: bool) -> bool {
     let grant = ops.get(planted);
-    let (from, to) = (grant.invoked.index, end(grant));
+    let from = grant.invoked.index;
+    let to = end(grant);
     let mut holds: BTreeMap<u64, i64> = BTreeMap::new();
     for op in ops.possible() {
         let owner = if owned { op.process.0 } else { 0 };
@@ -165,9 +167,11 @@ pub(crate) fn miscounted(ops: &KeyOperations<'_>, planted: usize) -> bool {
     let adds = || ops.possible().filter(|op| op.op.f == Function::Add);
     ops.ok().filter(|op| op.op.f == Function::Read && !precedes(op, ops.get(planted))).take(100).any(|read| {
         let Some(count) = result(read).and_then(Value::as_int) else { return false };
-        let (mut min, mut max) = (0, 0);
+        let mut min = 0;
+        let mut max = 0;
         for add in adds().filter(|add| add.invoked.index < end(read)) {
-            let (amount, definite) = (amount(add), precedes(add, read));
+            let amount = amount(add);
+            let definite = precedes(add, read);
             min += if definite { amount } else { amount.min(0) };
             max += if definite { amount } else { amount.max(0) };
         }

@@ -123,7 +123,10 @@ impl RegisterGeneration<'_> {
         let mut client = vec![Client::Idle; clients];
         // Indeterminate operations that are yet to take effect.
         let mut floating: Vec<usize> = Vec::new();
-        let (mut started, mut step, mut position, mut busy) = (0, 0u64, 0u32, 0);
+        let mut started = 0;
+        let mut step = 0u64;
+        let mut position = 0u32;
+        let mut busy = 0;
         while started < self.options.operations || busy > 0 {
             step += 1;
             let draw = self.seed.decide(&[1, step]).bits();

@@ -36,7 +36,8 @@ fn valid_needs_a_majority_and_no_gap() {
 
 #[test]
 fn one_claim_cannot_outvote_another() {
-    let (many_valid, one_unknown) = (tally([99, 0, 0, 0, 0]), Tally::of(Verdict::Unknown, None));
+    let many_valid = tally([99, 0, 0, 0, 0]);
+    let one_unknown = Tally::of(Verdict::Unknown, None);
     assert_eq!(combine([many_valid, one_unknown]).verdict, Verdict::Unknown);
     assert_eq!(combine([many_valid, many_valid]).verdict, Verdict::Valid);
     assert_eq!(combine([]).verdict, Verdict::Unknown);

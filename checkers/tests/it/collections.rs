@@ -30,10 +30,13 @@ fn appearance(value: &(impl Hash + std::fmt::Debug + serde::Serialize)) -> (Vec<
 #[test]
 fn a_sorted_map_behaves_as_a_b_tree() {
     for keys in [1, 8, 200, 2_000] {
-        let (mut ours, mut oracle, mut max_len) = (BTreeMap::new(), BTreeMap::new(), 0);
+        let mut ours = BTreeMap::new();
+        let mut oracle = BTreeMap::new();
+        let mut max_len = 0;
         for step in 0..12_000 {
             let draw = |purpose| Seed(keys).decide(&[step, purpose]).bits();
-            let (key, growing) = (draw(0) % keys, step % 6_000 < 3_000);
+            let key = draw(0) % keys;
+            let growing = step % 6_000 < 3_000;
             match (draw(1) % 4, growing) {
                 (0, _) => assert_eq!(ours.remove(&key), oracle.remove(&key)),
                 (1, true) => assert_eq!(ours.insert(key, step), oracle.insert(key, step)),

@@ -88,14 +88,16 @@ fn refuse(options: &[(&str, bool)], owner: EngineKind) -> Result<(), Failure> {
 
 impl CampaignArgs {
     fn kubernetes(&self, record: &Record) -> Kubernetes {
-        let (kubeconfig, context) = (self.kubeconfig.clone(), self.context.clone());
+        let kubeconfig = self.kubeconfig.clone();
+        let context = self.context.clone();
         Kubernetes { kubeconfig, context, namespace: record.namespace.clone(), ..Kubernetes::default() }
     }
 
     /// The engine of a recorded job.
     fn engine(&self, record: &Record) -> Result<Box<dyn BatchEngine>, Failure> {
         if let Some(other) = self.engine.filter(|engine| *engine != record.engine) {
-            let (directory, engine) = (self.directory.display(), record.engine);
+            let directory = self.directory.display();
+            let engine = record.engine;
             return Err(Failure::Usage(format!("--engine {other}: the campaign in {directory} uses {engine}")));
         }
         if record.engine == EngineKind::Kubernetes {

@@ -40,13 +40,15 @@ pub(crate) struct ClassifyArgs {
 pub(crate) fn classify(args: &ClassifyArgs) -> Result<ExitCode, Failure> {
     let common = &args.scenario_args;
     crate::default_target::check(common)?;
-    let (file, options) = (common.scenario.as_deref(), common.options(None));
+    let file = common.scenario.as_deref();
+    let options = common.options(None);
     let backend = args.backend.select(&[scenario::load(engine(), file, &options)?])?;
     let scenarios = &classify::experiments(engine(), file, &options, backend.is_some())?;
     let real = match backend {
         Some(backend) => {
             let directory = RunDir::create(engine(), &common.out, &format!("{}-classify", scenarios[0].name))?;
-            let (runs, jobs) = (args.runs.unwrap_or(2), args.backend.jobs(backend, &scenarios[0]));
+            let runs = args.runs.unwrap_or(2);
+            let jobs = args.backend.jobs(backend, &scenarios[0]);
             Some(
                 RunPlan { backend, scenarios, runs, rounds: 1, jobs, json: common.json, reports: true }
                     .start(&directory)?,

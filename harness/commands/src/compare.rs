@@ -78,8 +78,9 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
         None => compare_with_progress(&one, &other, args)?,
         Some(backend) => {
             let directory = RunDir::create(engine(), &args.scenario_args.out, &format!("{}-compare", one.name))?;
-            let (runs, jobs, json) =
-                (args.runs.unwrap_or(5), args.backend.jobs(backend, &one), args.scenario_args.json);
+            let runs = args.runs.unwrap_or(5);
+            let jobs = args.backend.jobs(backend, &one);
+            let json = args.scenario_args.json;
             if !json {
                 console::print_path("Runs", directory.path());
             }

@@ -46,7 +46,8 @@ pub(crate) fn diagram(args: &DiagramArgs) -> Result<ExitCode, Failure> {
     console::check_stdout_conflict(args.json, path)?;
     output::check(&[DIAGRAM.at(path)], &[&args.run])?;
     let time = |option, text: &Option<String>| text.as_ref().map(|text| scenario::duration(option, text)).transpose();
-    let (from, to) = (time("--from", &args.from)?, time("--to", &args.to)?);
+    let from = time("--from", &args.from)?;
+    let to = time("--to", &args.to)?;
     let Drawing { from, to, svg, same_run } = render(engine(), &args.run, from, to)?;
     if svg.is_empty() {
         return Err(Failure::Usage(format!(

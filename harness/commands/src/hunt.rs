@@ -231,7 +231,8 @@ pub(crate) fn print_findings(hunt: &FinishedHunt) {
 }
 
 fn print(hunt: &FinishedHunt) {
-    let (totals, options) = (hunt.totals(), console::options());
+    let totals = hunt.totals();
+    let options = console::options();
     print_findings(hunt);
     println!();
     totals.overview().iter().for_each(|(label, value)| println!("{label}: {value}"));

@@ -101,7 +101,8 @@ pub(crate) fn init(args: &InitArgs, examples: Examples) -> Result<ExitCode, Fail
         console::json(None, &json::InitOutput { files });
     } else if template.is_some() {
         paths.iter().for_each(|path| println!("Wrote {}", path.display()));
-        let (name, file) = (program::name(), shell_path(&paths[0]));
+        let name = program::name();
+        let file = shell_path(&paths[0]);
         println!("\nCheck the setup: {name} doctor {file}\nRun the test:    {name} run {file}");
     } else {
         println!(

@@ -59,7 +59,8 @@ pub(crate) struct ListArgs {
 }
 
 pub(crate) fn list(args: &ListArgs) -> Result<ExitCode, Failure> {
-    let (plugins, is_single_section) = (engine().definitions(), args.what.is_some());
+    let plugins = engine().definitions();
+    let is_single_section = args.what.is_some();
     let sections = match args.what.as_deref() {
         None => SECTIONS.to_vec(),
         Some(section_name) => {

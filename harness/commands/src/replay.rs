@@ -81,7 +81,9 @@ pub(crate) struct ReplayArgs {
 }
 
 pub(crate) fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    let (backend, allow_programs, stretch) = (args.backend.as_deref(), args.allow_programs, args.stretch);
+    let backend = args.backend.as_deref();
+    let allow_programs = args.allow_programs;
+    let stretch = args.stretch;
     let planner = ReplayPlanner { engine: engine(), backend, allow_programs, stretch, checks_fix: args.check_fix };
     let plan = duress_bundle::plan_replay(&planner, &args.file, &args.out)?;
     match plan {
@@ -138,7 +140,8 @@ fn replay_on_cluster(replay: &ClusterReplay, args: &ReplayArgs) -> Result<ExitCo
         }
     };
     let tally = replay.repeat(engine(), &args.out, args.times, &mut finished)?;
-    let (verdict, summary) = (tally.verdict(args.times), tally.description(property, args.times));
+    let verdict = tally.verdict(args.times);
+    let summary = tally.description(property, args.times);
     // A check also ends at another violation.
     let is_settled = tally.reproduced > 0 || tally.interrupted || (args.check_fix && tally.other > 0);
     let follow_up = follow_up.filter(|_| verdict.is_ok() && !is_settled);

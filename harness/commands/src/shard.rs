@@ -56,7 +56,8 @@ impl ShardArgs {
         reports: &ReportArgs,
         as_json: bool,
     ) -> Result<ExitCode, Failure> {
-        let (finished, shard) = (state.finished, state.shard.index());
+        let finished = state.finished;
+        let shard = state.shard.index();
         let summary = summary::Summary::store(state.into(), directory, reports)?;
         if as_json {
             let file = file.path().display().to_string();

@@ -24,7 +24,8 @@ impl Ticker {
     pub(crate) fn spinner(line: impl Fn(Duration) -> String + Send + 'static) -> Option<Ticker> {
         let style = ProgressStyle::with_template("{spinner} {wide_msg}").ok()?;
         let bar = ProgressBar::new_spinner().with_style(style).with_finish(ProgressFinish::AndClear);
-        let (began, is_shown) = (Instant::now(), !bar.is_hidden());
+        let began = Instant::now();
+        let is_shown = !bar.is_hidden();
         let draw = move || {
             bar.set_message(line(began.elapsed()));
             bar.tick();

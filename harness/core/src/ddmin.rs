@@ -50,7 +50,8 @@ pub fn minimize<T>(mut items: Vec<T>, mut first: impl FnMut(Cuts<'_, T>) -> Opti
     }
     let mut chunks = 2;
     while items.len() >= 2 {
-        let (size, before) = (items.len().div_ceil(chunks), items.len());
+        let size = items.len().div_ceil(chunks);
+        let before = items.len();
         let mut start = 0;
         while start < items.len() {
             let Some(index) = first(Cuts { items: &items, start, size }) else { break };

@@ -133,7 +133,8 @@ pub struct ProcessReplay {
 /// # Errors
 /// If the file is malformed, the binary cannot be started, or no run can be carried out.
 pub fn replay_processes(repro: impl AsRef<Path>, runs: u32, options: &RunOptions) -> Result<ProcessReplay, Failure> {
-    let (temporary, file) = (temporary_directory()?, Path::new(".").join(repro));
+    let temporary = temporary_directory()?;
+    let file = Path::new(".").join(repro);
     let mut arguments = vec!["replay".into(), file.into(), "--allow-programs".into(), format!("--runs={runs}").into()];
     arguments.extend(options.stop_on_violation.then(|| "--stop-on-violation".into()));
     call(options, arguments, options.out.as_deref().unwrap_or(temporary.path()))
@@ -150,7 +151,8 @@ fn temporary_directory() -> Result<TempDir, Failure> {
 
 /// A temporary directory, and the scenario's file in it.
 fn stored(scenario: &ScenarioBuilder) -> Result<(TempDir, PathBuf), Failure> {
-    let (yaml, temporary) = (scenario.build()?.to_yaml(), temporary_directory()?);
+    let yaml = scenario.build()?.to_yaml();
+    let temporary = temporary_directory()?;
     let file = temporary.path().join("scenario.yaml");
     files::write(&file, yaml.as_bytes()).map(|()| (temporary, file))
 }

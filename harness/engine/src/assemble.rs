@@ -173,7 +173,8 @@ fn single_generator(
         concurrency: part.concurrency().into(),
         time: if scenario.rounds().count() > 1 { TIME_OF_ROUNDS } else { scenario.duration },
     };
-    let (workload, options) = (configure(engine, part), &part.options);
+    let workload = configure(engine, part);
+    let options = &part.options;
     let has_program =
         part.kind() == custom::NAME && options.has(custom::GENERATOR) && !options.words(custom::GENERATOR).is_empty();
     // Stored scenarios are not validated, and replaying one with a bundled target must not start a program.
@@ -224,7 +225,8 @@ pub(crate) fn is_deletion(op: &Op) -> bool {
 
 /// Refuses a manual operation that the target does not serve, or whose result could not be checked.
 pub fn validate_manual_op(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), String> {
-    let (function, facts) = (op.f.name(), scenario.target.facts());
+    let function = op.f.name();
+    let facts = scenario.target.facts();
     if scenario.workload.is_combined() && !op.is_probe() {
         return Err("manual operations cannot be checked together with several workloads; use `load start`".into());
     }

@@ -165,7 +165,8 @@ fn check_in_scope(
         let decision = decide(&[], vec![over_budget(&settings.budget)]);
         return Ok(RunResults::new(directory, mask, decision, facts(directory), PackedRun::default()));
     };
-    let (run, early_end) = (RunView::packed(&history), program_sim::early_end(directory));
+    let run = RunView::packed(&history);
+    let early_end = program_sim::early_end(directory);
     // A storm after healing is the target's own doing, so the history until then counts.
     let is_storm = |run: &RunView<'_>| {
         program_sim::record(directory)
@@ -183,7 +184,8 @@ fn check_in_scope(
         Some(run) => assemble::manual_examiner(engine, scenario, run),
         None => assemble::examiner(engine, scenario, scope),
     };
-    let (events, time) = (run.without_operations(), settings.budget.time);
+    let events = run.without_operations();
+    let time = settings.budget.time;
     let mut files = node_logs::examine(directory, scenario, &events, time, &mut LogOffsets::new());
     drop(events);
     files.extend(workers::examine(directory, &run));

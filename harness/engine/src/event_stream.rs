@@ -32,7 +32,8 @@ pub fn load(directory: &RunDir, run: &PackedRun, mask: &Mask, limit: usize) -> E
         let (lines, complete_from) = logs::events(directory, run, mask, limit);
         EventStream::new(lines, Recording::Logs, complete_from)
     });
-    let (recording, complete_from) = (recorded.recording, recorded.complete_from.max(history_from));
+    let recording = recorded.recording;
+    let complete_from = recorded.complete_from.max(history_from);
     events.extend(recorded.into_events());
     events.extend(test_output::events(directory, run, mask));
     let mut stream = EventStream::new(events, recording, complete_from);
@@ -55,7 +56,8 @@ pub(crate) fn take_over(repetition: &RunDir, directory: &RunDir) {
 pub fn write_trace(stream: &EventStream, directory: &RunDir) -> io::Result<()> {
     let mut trace = BufWriter::new(File::create(directory.path().join(TRACE_FILE))?);
     if stream.complete_from > Time(0) {
-        let (zero, start) = (Time(0), stream.complete_from);
+        let zero = Time(0);
+        let start = stream.complete_from;
         writeln!(
             trace,
             "{:>10.6}s  The trace has reached its limit. Events before {start} are missing.",

@@ -180,7 +180,8 @@ impl Translation<'_> {
         let args = self.args;
         let name = if args.rate > 0.0 { args.workload.as_str() } else { "idle" };
         let levels = isolation_levels(&args.consistency_models)?;
-        let (transactions, keyed) = (name.starts_with("txn-"), matches!(name, "kafka" | "lin-kv"));
+        let transactions = name.starts_with("txn-");
+        let keyed = matches!(name, "kafka" | "lin-kv");
         let unused = [
             ("--topology", args.topology.is_some() && args.workload != "broadcast"),
             ("--consistency-models", !levels.is_empty() && !transactions),
@@ -229,7 +230,8 @@ impl Translation<'_> {
     }
 
     fn transactions(&mut self, levels: &[Level], writes_per_key: u64) {
-        let (keys, steps) = (self.args.key_count.unwrap_or(10), self.args.max_txn_length.unwrap_or(4));
+        let keys = self.args.key_count.unwrap_or(10);
+        let steps = self.args.max_txn_length.unwrap_or(4);
         // A transaction stays within one group of at most 64 keys.
         let groups = keys.div_ceil(64);
         self.set("workload.keys", groups);

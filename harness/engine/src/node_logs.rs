@@ -46,7 +46,8 @@ impl LogFile {
 
     /// The end of the log and its position in the file, if that is readable.
     pub(crate) fn tail(&self) -> Option<(u64, Vec<u8>)> {
-        let (mut file, mut bytes) = (open(&self.path).ok()?, Vec::new());
+        let mut file = open(&self.path).ok()?;
+        let mut bytes = Vec::new();
         let start = file.limit().saturating_sub(TAIL_BYTES);
         file.get_mut().seek(SeekFrom::Start(start)).ok()?;
         file.take(TAIL_BYTES).read_to_end(&mut bytes).ok()?;

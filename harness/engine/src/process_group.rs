@@ -65,7 +65,8 @@ mod tests {
         let mut wrapper = Command::new("sh");
         wrapper.args(["-c", "(echo started; sleep 20; echo survived) &"]).stdout(Stdio::piped());
         let (group, mut child) = ProcessGroup::spawn(&mut wrapper).unwrap();
-        let (mut output, mut printed) = (BufReader::new(child.stdout.take().unwrap()), String::new());
+        let mut output = BufReader::new(child.stdout.take().unwrap());
+        let mut printed = String::new();
         output.read_line(&mut printed).unwrap();
         child.wait().unwrap();
         drop(group);

@@ -214,7 +214,8 @@ fn replace_in_value(value: &mut Value, old: &str, replacement: &mut Replacement<
 
 fn replace_in_text(text: &str, old: &str, replacement: &mut Replacement<'_>) -> String {
     let is_separator = |c: char| c.is_whitespace() || "\"'`=:;,|&<>()[]{}".contains(c);
-    let (mut moved, mut done) = (String::new(), 0);
+    let mut moved = String::new();
+    let mut done = 0;
     for (start, _) in text.match_indices(old) {
         let rest = &text[start + old.len()..];
         let starts_path = text[..start].chars().next_back().is_none_or(is_separator);

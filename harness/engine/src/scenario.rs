@@ -34,8 +34,10 @@ pub fn resolve(engine: &Engine, file: Option<&Path>, options: &Options) -> Resul
 
 /// Like [`resolve`]. A repro or a stored run takes its files from the [checkout](Project::find) of one of `starts`.
 pub fn resolve_from(engine: &Engine, file: &Path, options: &Options, starts: &[PathBuf]) -> Result<Scenario, Failure> {
-    let (definitions, overrides) = (engine.definitions(), options.overrides().map_err(usage)?);
-    let (mut bytes, name) = (read(file)?, file.display().to_string());
+    let definitions = engine.definitions();
+    let overrides = options.overrides().map_err(usage)?;
+    let mut bytes = read(file)?;
+    let name = file.display().to_string();
     if Repro::open(&bytes)
         .map_err(|problem| Failure::Usage(format!("{name}: {problem}")))?
         .is_some_and(|repro| repro.is_of_machines())

@@ -185,9 +185,12 @@ impl SimulatedRun {
         directory: RunDir,
         simulated: &dyn Fn(),
     ) -> Result<SimulatedRun, Failure> {
-        let (case, path) = (Case::as_run(scenario), directory.history());
+        let case = Case::as_run(scenario);
+        let path = directory.history();
         let failed = |error: io::Error| Failure::infrastructure(&format!("cannot write {}", path.display()), error);
-        let (mut file, mut text, mut written) = (File::create(&path).map_err(failed)?, Vec::new(), Ok(()));
+        let mut file = File::create(&path).map_err(failed)?;
+        let mut text = Vec::new();
+        let mut written = Ok(());
         let mut store = |events: &[Event]| {
             if written.is_ok() {
                 text.clear();

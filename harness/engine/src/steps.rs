@@ -26,7 +26,8 @@ fn load_periods(scenario: &Scenario) -> Vec<LoadPeriod> {
     }));
     changes.push((scenario.duration, Load::Stop));
     let period = |pair: &[(Duration, Load)]| {
-        let ((start, load), (end, _)) = (pair[0], pair[1]);
+        let (start, load) = pair[0];
+        let (end, _) = pair[1];
         let rate = match load {
             Load::Stop => return None,
             Load::Start => scenario.workload.rate(),

@@ -168,7 +168,8 @@ mod tests {
             for line in text.lines().filter(|line| !line.starts_with("reads")) {
                 let n: Vec<i64> = line.split(' ').map(|n| n.parse().expect("a number")).collect();
                 let setting = settings[if n[0] > 2 { 0 } else { n[0] as usize }];
-                let (before, after) = (setting.skewed_time(n[1]), setting.skewed_time(n[3]));
+                let before = setting.skewed_time(n[1]);
+                let after = setting.skewed_time(n[3]);
                 // A fast clock magnifies the error from rounding the true time to microseconds.
                 let microsecond = 2_001 + setting.rate.max(0) / (ONE / 1_000);
                 let tolerance = [0, 0, 0, microsecond, 1_000_000_000][n[0] as usize];

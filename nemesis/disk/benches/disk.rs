@@ -12,7 +12,8 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
 fn main() {
-    let (uid, gid) = (nix::unistd::getuid(), nix::unistd::getgid());
+    let uid = nix::unistd::getuid();
+    let gid = nix::unistd::getgid();
     unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS).expect("create user and mount namespaces");
     for (path, text) in
         [("setgroups", "deny".to_owned()), ("uid_map", format!("0 {uid} 1")), ("gid_map", format!("0 {gid} 1"))]

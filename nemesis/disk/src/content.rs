@@ -256,7 +256,8 @@ impl FileContent {
     pub(crate) fn submit(&mut self, range: Range<u64>) -> u64 {
         let parts: Vec<Range<u64>> = self.dirty(range.clone()).collect();
         for bytes in &parts {
-            let (part, is_new) = (pages(bytes.clone()), !self.blocks.written.covers(bytes));
+            let part = pages(bytes.clone());
+            let is_new = !self.blocks.written.covers(bytes);
             let length = if is_new { part.end.min(range.end).min(self.size) } else { bytes.end };
             if is_new || length > self.journaled {
                 self.journaled = self.journaled.max(length);

@@ -101,9 +101,11 @@ impl Delays {
 
     /// Releases calls as they become due, until the queue is closed.
     pub(crate) fn run(&self) {
-        let (mut state, mut next_poll) = (self.state.lock(), Instant::now());
+        let mut state = self.state.lock();
+        let mut next_poll = Instant::now();
         loop {
-            let (now, closed) = (Instant::now(), state.closed);
+            let now = Instant::now();
+            let closed = state.closed;
             let polls = next_poll <= now;
             if polls {
                 next_poll = now + KILL_POLL_INTERVAL;

@@ -78,7 +78,9 @@ impl Handler for DiskCalls {
 /// The result of a `sync` or `syncfs`, or `None` if it concerns another file system. A `sync` never reaches the kernel:
 /// the machine's real disks do not lose power, and flushing them can take seconds.
 fn sync(disk: &FuseDisk, call: &PendingCall) -> Option<Result<(), Errno>> {
-    let (thread, caller, descriptor) = (call.thread, Some(call.thread as u32), call.args[0] as i32);
+    let thread = call.thread;
+    let caller = Some(call.thread as u32);
+    let descriptor = call.args[0] as i32;
     if call.number == libc::SYS_sync {
         return Some(disk.sync_all(false, caller));
     }

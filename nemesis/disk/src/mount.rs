@@ -116,7 +116,8 @@ impl FuseDisk {
         mount(Some("duress-disk"), directory, Some("fuse.duress"), flags, Some(options.as_str()))
             .map_err(|errno| DiskError::io("mount a disk over", directory)(errno.into()))?;
         let shared = Arc::new(Shared { device: device.into(), delays: Delays::default(), volume });
-        let (server, delayed) = (Server::new(Arc::clone(&shared), cached), Arc::clone(&shared));
+        let server = Server::new(Arc::clone(&shared), cached);
+        let delayed = Arc::clone(&shared);
         // If a thread fails to start, dropping the disk unmounts it.
         let (overlays, outside, threads) = Default::default();
         let mut disk = FuseDisk { directory: directory.to_path_buf(), device: 0, overlays, shared, outside, threads };
@@ -167,7 +168,8 @@ impl FuseDisk {
         volume.suspend_direct_calls();
         // Background work that was due belongs to the old faults. If it fails, so does the next request.
         let _ = volume.tick(volume.now());
-        let (before, was_slow) = (read_errors(volume), volume.is_slow());
+        let before = read_errors(volume);
+        let was_slow = volume.is_slow();
         let result = change(volume);
         self.shared.delays.shorten(volume.conditions.slow, &volume.rules().cloned().collect::<Vec<_>>());
         // Dropping the cache waits for pending IO, which a stalled disk does not complete.

@@ -183,7 +183,8 @@ impl OutsideFiles {
 
     fn record(&mut self, thread: i32, access: &Access) -> Option<()> {
         let path = access.path()?;
-        let (parent, name) = (path.parent()?, path.file_name()?);
+        let parent = path.parent()?;
+        let name = path.file_name()?;
         if access.writes() && !self.directories.contains_key(parent) {
             self.add_directory(thread, parent)?;
         }
@@ -204,7 +205,8 @@ impl OutsideFiles {
         let file = files.get_mut(name).filter(|file| file.is_inherited)?;
         let status = status(handle, name).filter(|_| !access.replaces());
         file.is_inherited = status.is_some();
-        let (inode, process) = (status?.ino(), procfs::process_of(thread)?);
+        let inode = status?.ino();
+        let process = procfs::process_of(thread)?;
         if access.reads() && self.opened.iter().all(|other| other.path != path) {
             self.reads = self.reads.take().or_else(|| Inotify::init(InitFlags::all()).ok());
             let first_read = AddWatchFlags::IN_ACCESS | AddWatchFlags::IN_ONESHOT;

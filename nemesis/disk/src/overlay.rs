@@ -80,7 +80,8 @@ impl Overlay {
     pub(crate) fn within(&self, range: Range<u64>) -> impl Iterator<Item = (u64, &[u8])> {
         let first = self.ranges.range(..=range.start).next_back().map_or(range.start, |(start, _)| *start);
         self.ranges.range(first..range.end.max(first)).filter_map(move |(&start, data)| {
-            let (from, to) = (start.max(range.start), (start + data.len() as u64).min(range.end));
+            let from = start.max(range.start);
+            let to = (start + data.len() as u64).min(range.end);
             (from < to).then(|| (from, &data[(from - start) as usize..(to - start) as usize]))
         })
     }

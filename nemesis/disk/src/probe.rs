@@ -111,7 +111,8 @@ impl Prober {
     /// Overwrites, syncs, extends and reads the probe file.
     pub fn probe(&self, durable: ReadDurable<'_>) -> DiskProbe {
         let _guard = self.busy.lock();
-        let (path, written) = (self.path(), unique_bytes());
+        let path = self.path();
+        let written = unique_bytes();
         let mut timer = MinLatency(Duration::MAX);
         let (write, sync, grow) = self.access(|| match OpenOptions::new().write(true).open(&path) {
             Ok(file) => {

@@ -52,7 +52,8 @@ mod tests {
     proptest! {
         #[test]
         fn matches_a_bit_map(steps in prop::collection::vec((any::<bool>(), 0..30_usize, 0..8_usize), 0..30)) {
-            let (mut set, mut bits) = (RangeSet::default(), [false; 40]);
+            let mut set = RangeSet::default();
+            let mut bits = [false; 40];
             for (inserts, start, length) in steps {
                 let range = start as u64..(start + length) as u64;
                 if inserts { set.insert(range) } else { set.remove(range) }

@@ -102,7 +102,8 @@ impl Server {
             return Ok(Some(Body::written(pages.data.len() as u64)));
         }
         if matches!(request.opcode, op::READ | op::WRITE | op::FSYNC | op::FSYNCDIR) {
-            let (latency, is_cached) = (volume.latency(Some(request.inode)), !self.is_direct(volume, request.inode));
+            let latency = volume.latency(Some(request.inode));
+            let is_cached = !self.is_direct(volume, request.inode);
             if latency.total().is_zero() {
                 return transfer::perform(volume, request, is_cached).map(Some);
             }
@@ -176,11 +177,13 @@ impl Server {
                 self.open(volume, file, flags as i32 & !libc::O_ACCMODE, body)
             }
             op::FALLOCATE => {
-                let ([handle, offset, length], [mode]) = (request.u64s()?, request.u32s()?);
+                let [handle, offset, length] = request.u64s()?;
+                let [mode] = request.u32s()?;
                 volume.allocate(inode, handle, offset..offset.saturating_add(length), mode as i32).map(done)
             }
             op::LSEEK => {
-                let ([_handle, offset], [whence]) = (request.u64s()?, request.u32s()?);
+                let [_handle, offset] = request.u64s()?;
+                let [whence] = request.u32s()?;
                 Ok(Body::default().u64s(&[volume.seek(inode, offset, whence as i32)?]))
             }
             op::IOCTL => match (request.u64s()?, request.u32s()?) {
@@ -220,7 +223,8 @@ impl Server {
     }
 
     fn list(&mut self, volume: &Volume, request: &mut Request<'_>) -> nix::Result<Body> {
-        let ([handle, offset], [size]) = (request.u64s()?, request.u32s()?);
+        let [handle, offset] = request.u64s()?;
+        let [size] = request.u32s()?;
         let names = self.listings.entry(handle).or_default();
         let directory = volume.tree.directory(request.inode)?;
         if offset == 0 || names.is_empty() {
@@ -272,7 +276,8 @@ fn make(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
 
 fn extended_attribute(volume: &mut Volume, request: &mut Request<'_>) -> nix::Result<Body> {
     let [size, _flags] = if request.opcode == op::REMOVEXATTR { [0; 2] } else { request.u32s()? };
-    let (inode, name) = (request.inode, request.name()?);
+    let inode = request.inode;
+    let name = request.name()?;
     if request.opcode != op::GETXATTR {
         let value = (request.opcode == op::SETXATTR).then(|| request.bytes(size as usize)).transpose()?;
         return volume.set_attribute(inode, name, value).map(|()| Body::default());

@@ -114,7 +114,9 @@ pub(crate) struct Inode {
 impl Inode {
     pub(crate) fn new(kind: InodeKind, owner: Owner) -> Inode {
         let now = file_time();
-        let (accessed, modified, changed) = (now, now, now);
+        let accessed = now;
+        let modified = now;
+        let changed = now;
         Inode {
             kind,
             owner,
@@ -330,7 +332,8 @@ impl InodeTree {
 
     /// Swaps two entries.
     pub(crate) fn exchange(&mut self, a: (u64, &OsStr), b: (u64, &OsStr)) -> nix::Result<()> {
-        let (at_a, at_b) = (self.lookup(a.0, a.1)?, self.lookup(b.0, b.1)?);
+        let at_a = self.lookup(a.0, a.1)?;
+        let at_b = self.lookup(b.0, b.1)?;
         if self.ancestors(a.0).any(|ancestors| ancestors == at_b)
             || self.ancestors(b.0).any(|ancestors| ancestors == at_a)
         {

@@ -245,7 +245,8 @@ impl Volume {
     /// Renames, with the flags of `renameat2`.
     pub(crate) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr), flags: u32) -> nix::Result<()> {
         self.name_changes(to.1);
-        let (inode, replaced) = (self.tree.lookup(from.0, from.1)?, self.tree.lookup(to.0, to.1).ok());
+        let inode = self.tree.lookup(from.0, from.1)?;
+        let replaced = self.tree.lookup(to.0, to.1).ok();
         let names = [Subject::Name(from.0, from.1), Subject::Name(to.0, to.1)];
         let directory = [Subject::Inode(inode)];
         self.check_writable(from.0, if self.tree.directory(inode).is_ok() { &directory } else { &names })?;

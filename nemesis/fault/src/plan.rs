@@ -170,7 +170,9 @@ impl Plan {
 
     /// The schedule of several rounds, each of which draws its own faults.
     pub fn schedule_in_rounds(&self, seed: Seed, rounds: Rounds) -> Schedule {
-        let (mut plan, mut all, mut numbers) = (self.clone(), Vec::new(), 1..);
+        let mut plan = self.clone();
+        let mut all = Vec::new();
+        let mut numbers = 1..;
         for round in 0..rounds.count() {
             let own_seed = Seed(seed.decide(&[ROUNDS, round as u64]).bits());
             let mut faults = plan.schedule(own_seed, rounds.duration(round)).faults().to_vec();

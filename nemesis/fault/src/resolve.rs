@@ -50,7 +50,8 @@ pub struct ResolvedFault {
 impl ResolvedFault {
     /// A fault on these hosts.
     pub fn on_hosts(effect: Effect, hosts: Vec<Host>, description: String) -> ResolvedFault {
-        let (kind, permanent) = (effect.kind().name(), effect.kind().is_permanent());
+        let kind = effect.kind().name();
+        let permanent = effect.kind().is_permanent();
         ResolvedFault { kind, effect, description, hosts, links: Links::new(), port: None, permanent }
     }
 

@@ -72,7 +72,8 @@ impl PendingCall {
 /// The second result is an error if the calls cannot be intercepted, for example because the surrounding container
 /// has a seccomp listener of its own. `spawn` has run in that case too.
 pub fn intercept<T: Send>(handlers: Vec<Box<dyn Handler>>, spawn: impl FnOnce() -> T + Send) -> (T, io::Result<()>) {
-    let (filter, (sender, receiver)) = (filter(&handlers), mpsc::channel());
+    let filter = filter(&handlers);
+    let (sender, receiver) = mpsc::channel();
     // The listener starts first, because `spawn` may make such calls itself.
     let listen = move || receiver.recv().map(|listener| serve(&Arc::new(listener), handlers));
     let listening = thread::Builder::new().name("system calls".into()).spawn(listen);
@@ -132,7 +133,9 @@ fn serve(listener: &Arc<OwnedFd>, mut handlers: Vec<Box<dyn Handler>>) {
             Err(Errno::ENOENT | Errno::EINTR) => continue,
             Err(_) => return,
         }
-        let (thread, number, args) = (call.pid as i32, call.data.nr.into(), call.data.args);
+        let thread = call.pid as i32;
+        let number = call.data.nr.into();
+        let args = call.data.args;
         let call = PendingCall { thread, number, args, id: call.id, listener: Arc::clone(listener) };
         if let Some(call) = handlers.iter_mut().try_fold(call, |call, handler| handler.handle(call)) {
             call.answer(None);

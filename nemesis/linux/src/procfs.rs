@@ -92,7 +92,8 @@ pub fn mapping_at(tid: pid_t, address: u64) -> Option<Mapping> {
 /// The shared mappings that overlap the range of an `msync`, each with the covered range of its file.
 pub fn shared_mappings(tid: pid_t, address: u64, length: u64) -> Vec<(Mapping, Range<u64>)> {
     let overlap = |mapping: Mapping| {
-        let (start, end) = (mapping.range.start.max(address), mapping.range.end.min(address.saturating_add(length)));
+        let start = mapping.range.start.max(address);
+        let end = mapping.range.end.min(address.saturating_add(length));
         let range = (mapping.shared && start < end).then(|| mapping.file_offset(start)..mapping.file_offset(end))?;
         Some((mapping, range))
     };

@@ -27,7 +27,8 @@ pub fn filter(
     rules: impl IntoIterator<Item = (i64, Vec<Instruction>)>,
     default: Instruction,
 ) -> Vec<Instruction> {
-    let (arch, number) = (load(offset_of!(seccomp_data, arch)), load(offset_of!(seccomp_data, nr)));
+    let arch = load(offset_of!(seccomp_data, arch));
+    let number = load(offset_of!(seccomp_data, nr));
     let mut filter = vec![arch, skip_if_equal(AUDIT_ARCH, 1, 0), foreign, number];
     for (number, rule) in rules {
         filter.push(skip_if_equal(number as u32, 0, rule.len()));

@@ -49,8 +49,10 @@ fn main() {
     }
 
     // Interleave the measurements, so that background load affects both equally.
-    let (mut bridge_trips, mut fabric_trips) = (Vec::new(), Vec::new());
-    let (mut bridge_medians, mut fabric_medians) = (Vec::new(), Vec::new());
+    let mut bridge_trips = Vec::new();
+    let mut fabric_trips = Vec::new();
+    let mut bridge_medians = Vec::new();
+    let mut fabric_medians = Vec::new();
     let ping_cost = cost(&running, || {
         for _ in 0..ROUNDS {
             for (hosts, trips, medians) in [
@@ -64,7 +66,8 @@ fn main() {
             }
         }
     });
-    let (mut bridge_rate, mut fabric_rate) = (0.0, 0.0);
+    let mut bridge_rate = 0.0;
+    let mut fabric_rate = 0.0;
     let bulk_cost = cost(&running, || {
         for _ in 0..2 {
             bridge_rate += throughput(&over_bridge) / 2.0;
@@ -85,7 +88,8 @@ fn main() {
         // Background load only ever adds latency.
         ("medians of rounds, quietest quarter", &bridge_medians, &fabric_medians, 0.25),
     ] {
-        let (bridge, fabric) = (micros(bridge, share), micros(fabric, share));
+        let bridge = micros(bridge, share);
+        let fabric = micros(fabric, share);
         println!("{name:<34} {bridge:>6.1} µs {fabric:>6.1} µs {:>7.2} {:>7.1} µs", fabric / bridge, fabric - bridge);
     }
     println!("{:<34} {bridge_rate:>6.2} Gb {fabric_rate:>6.2} Gb {:>7.2}", "TCP, bits/s", fabric_rate / bridge_rate);
@@ -149,7 +153,9 @@ fn cost(fabric: &Fabric, work: impl FnOnce()) -> Cost {
         let nanos = statistics.split(' ').next().and_then(|nanos| nanos.parse::<f64>().ok());
         nanos.expect("schedstat starts with nanoseconds") / 1e9
     };
-    let (frames_before, busy_before, started) = (frames(), busy(), Instant::now());
+    let frames_before = frames();
+    let busy_before = busy();
+    let started = Instant::now();
     work();
     Cost { wall: started.elapsed().as_secs_f64(), busy: busy() - busy_before, frames: frames() - frames_before }
 }
@@ -174,7 +180,8 @@ fn echo_until(socket: &UdpSocket, done: &AtomicBool) {
 }
 
 fn round_trips(hosts: &[Host], count: usize) -> Vec<Duration> {
-    let (client, server) = (hosts[0].udp(5000), hosts[1].udp(5000));
+    let client = hosts[0].udp(5000);
+    let server = hosts[1].udp(5000);
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| echo_until(&server, &done));
@@ -198,14 +205,16 @@ fn throughput(hosts: &[Host]) -> f64 {
         let receiver = scope.spawn(|| {
             let (mut stream, _) = listener.accept().expect("the client connects");
             let mut buffer = vec![0; 1 << 18];
-            let (mut received, started) = (0u64, Instant::now());
+            let mut received = 0u64;
+            let started = Instant::now();
             while let Ok(length @ 1..) = stream.read(&mut buffer) {
                 received += length as u64;
             }
             received as f64 * 8.0 / 1e9 / started.elapsed().as_secs_f64()
         });
         let mut stream = hosts[0].on(|| TcpStream::connect((hosts[1].address, 5001))).expect("the server listens");
-        let (buffer, until) = (vec![0; 1 << 18], Instant::now() + TRANSFER);
+        let buffer = vec![0; 1 << 18];
+        let until = Instant::now() + TRANSFER;
         while Instant::now() < until {
             stream.write_all(&buffer).expect("the server reads");
         }
@@ -221,7 +230,8 @@ fn concurrent_pings(hosts: &[Host]) -> f64 {
     let started = Instant::now();
     std::thread::scope(|scope| {
         for (port, done) in (6000..).zip(&all_done) {
-            let (client, server) = (hosts[0].udp(port), hosts[1].udp(port));
+            let client = hosts[0].udp(port);
+            let server = hosts[1].udp(port);
             let trips = &trips;
             scope.spawn(move || echo_until(&server, done));
             scope.spawn(move || {

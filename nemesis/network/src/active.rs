@@ -79,7 +79,8 @@ impl FrameRule {
     pub fn new(link: ActiveRule, flows: &[ActiveFlow], has_port: impl Fn(u16) -> bool) -> FrameRule {
         let mut combined = FrameRule { active: link, shaper: None, reset_after: None };
         for active in flows.iter().filter(|active| active.flow.port.is_none_or(&has_port)) {
-            let (flow, before) = (&active.flow, combined.active.rule);
+            let flow = &active.flow;
+            let before = combined.active.rule;
             combined.active.change(before.combine(flow.rule), active.since);
             if combined.active.rule.rate != before.rate {
                 combined.shaper = flow.port;

@@ -47,7 +47,8 @@ impl Prober {
     /// If a link is not between two different hosts of this prober.
     pub fn send_burst(&self, links: &[(usize, usize)], spec: &BurstSpec) -> Vec<BurstResult> {
         let round = self.next_round();
-        let (count, size) = (spec.count.min(MAX_COUNT), spec.size.clamp(MIN_SIZE, MAX_SIZE));
+        let count = spec.count.min(MAX_COUNT);
+        let size = spec.size.clamp(MIN_SIZE, MAX_SIZE);
         let number = *round;
         let mut bursts: Vec<LinkBurst> = links
             .iter()
@@ -119,7 +120,8 @@ impl Prober {
             let socket = self.hosts[host].socket.as_raw_fd();
             let received = recvmsg::<SockaddrIn>(socket, &mut parts, Some(&mut control), MsgFlags::MSG_DONTWAIT);
             let Ok(message) = received else { return };
-            let (length, at) = (message.bytes, arrival(message.cmsgs()));
+            let length = message.bytes;
+            let at = arrival(message.cmsgs());
             let sender = message.address.map(|address| IpAddr::from(address.ip()));
             let burst = bursts
                 .iter_mut()

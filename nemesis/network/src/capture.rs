@@ -66,7 +66,9 @@ impl Tap {
     pub(crate) fn frame(&self, port: usize, direction: Direction, frame: &[u8], comment: impl Into<Cow<'static, str>>) {
         let frame = frame.get(OFFLOAD_HEADER..).unwrap_or_default();
         let bytes = frame[..frame.len().min(SNAP_LENGTH)].into();
-        let (at, length, comment) = (now(), frame.len(), comment.into());
+        let at = now();
+        let length = frame.len();
+        let comment = comment.into();
         if self.queue.try_send(Entry::Frame { at, port, direction, length, bytes, comment }).is_err() {
             add(&self.counters.queue_full, 1);
         }

@@ -25,7 +25,8 @@ pub(crate) struct Connections(BTreeMap<[End; 2], Connection>);
 
 /// The key of a segment's connection, and the position of its sender there.
 fn locate(from: usize, to: usize, [source, destination]: [u16; 2]) -> ([End; 2], usize) {
-    let (sender, receiver) = ((from, source), (to, destination));
+    let sender = (from, source);
+    let receiver = (to, destination);
     if sender < receiver { ([sender, receiver], 0) } else { ([receiver, sender], 1) }
 }
 

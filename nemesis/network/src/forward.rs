@@ -60,7 +60,8 @@ impl Wakeups {
         for (port, socket) in sockets.iter().enumerate() {
             epoll.add(socket, EpollEvent::new(EpollFlags::EPOLLIN, port as u64))?;
         }
-        let (stop_tag, timer_tag) = (sockets.len() as u64, sockets.len() as u64 + 1);
+        let stop_tag = sockets.len() as u64;
+        let timer_tag = sockets.len() as u64 + 1;
         epoll.add(&*stop, EpollEvent::new(EpollFlags::EPOLLIN, stop_tag))?;
         // Edge-triggered, so that an expiry need not be read to be cleared.
         epoll.add(&timer, EpollEvent::new(EpollFlags::EPOLLIN | EpollFlags::EPOLLET, timer_tag))?;

@@ -85,7 +85,8 @@ pub(crate) fn monotonic() -> u64 {
 
 impl Shared {
     pub(crate) fn new(names: Vec<String>, tap: Option<Tap>, changed: EventFd) -> Shared {
-        let (ports, links) = (names.len(), names.len() * names.len());
+        let ports = names.len();
+        let links = names.len() * names.len();
         Shared {
             names,
             rules: Mutex::new(vec![ActiveRule::default(); links]),
@@ -225,7 +226,8 @@ impl FabricLinks {
 
     /// Replaces the flow rules of several links atomically. A rule that stays keeps its flap phase and byte counts.
     pub fn set_flows(&self, changes: &[(Link, &[FlowRule])]) {
-        let (now, mut all) = (monotonic(), self.shared.flows());
+        let now = monotonic();
+        let mut all = self.shared.flows();
         for (link, flows) in changes {
             let current = &mut all[self.shared.link_index(*link)];
             *current = ActiveFlow::replacing(current, flows, now);
@@ -245,7 +247,8 @@ impl FabricLinks {
 
     /// A host's loss of replies.
     pub fn reply_loss(&self, host: PortId) -> ReplyLoss {
-        let (own, mut loss) = (&self.shared.reply_losses[host.index()], ReplyLoss::default());
+        let own = &self.shared.reply_losses[host.index()];
+        let mut loss = ReplyLoss::default();
         (loss.share, loss.lost) = (own.share.load(Ordering::Relaxed), own.lost.load(Ordering::Relaxed));
         loss
     }
@@ -303,7 +306,8 @@ mod tests {
     #[test]
     fn a_rule_counts_for_its_direction_only() {
         let links = links(3);
-        let (a, b) = (links.port("n0").unwrap(), links.port("n1").unwrap());
+        let a = links.port("n0").unwrap();
+        let b = links.port("n1").unwrap();
         links.set(a, b, Rule::CUT);
         assert_eq!(links.rule(a, b), Rule::CUT);
         assert!(links.all().filter(|l| (l.from, l.to) != (a, b)).all(|l| links.rule(l.from, l.to).is_open()));
@@ -322,7 +326,8 @@ mod tests {
     #[test]
     fn a_copy_is_refreshed_only_by_a_change() {
         let links = links(2);
-        let (a, b) = (PortId::new(0), PortId::new(1));
+        let a = PortId::new(0);
+        let b = PortId::new(1);
         let stale = ActiveRule { is_faulty: true, ..ActiveRule::default() };
         let mut copy = vec![stale; 4];
         let mut seen = 0;

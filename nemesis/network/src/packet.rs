@@ -126,7 +126,8 @@ pub(crate) fn wire_size(frame: &[u8]) -> WireSize {
 pub(crate) fn damaged(frame: &[u8], flip: PayloadFlip) -> Option<Vec<Box<[u8]>>> {
     let layout = layout(frame).filter(|layout| layout.payload < layout.end)?;
     let bit = flip.position.below((layout.end - layout.payload) as u64 * 8) as usize;
-    let (offset, mask) = (bit / 8, 1 << (bit % 8));
+    let offset = bit / 8;
+    let mask = 1 << (bit % 8);
     if flip.unnoticed {
         let mut frame: Box<[u8]> = frame.into();
         flip_with_valid_checksum(&mut frame, &layout, layout.payload + offset, mask);
@@ -159,7 +160,8 @@ fn flip_with_valid_checksum(frame: &mut [u8], layout: &Layout, at: usize, mask: 
         return;
     }
     let shift = if (at - layout.transport).is_multiple_of(2) { 8 } else { 0 };
-    let (before, after) = (u64::from(frame[at] ^ mask) << shift, u64::from(frame[at]) << shift);
+    let before = u64::from(frame[at] ^ mask) << shift;
+    let after = u64::from(frame[at]) << shift;
     let checksum = match !fold(u64::from(!old) + (before ^ 0xffff) + after) {
         0 if layout.protocol == UDP => 0xffff,
         checksum => checksum,
@@ -176,7 +178,8 @@ fn segments(frame: &[u8], layout: &Layout, segment: usize) -> Vec<Box<[u8]>> {
         packet.extend_from_slice(part);
         let packet_layout = Layout { end: packet.len(), ..*layout };
         packet[..OFFLOAD_HEADER].fill(0);
-        let (ip, transport) = (&mut packet[IP..], layout.transport - IP);
+        let ip = &mut packet[IP..];
+        let transport = layout.transport - IP;
         let length = ip.len() as u16;
         ip[2..4].copy_from_slice(&length.to_be_bytes());
         let id = u16::from_be_bytes([ip[4], ip[5]]).wrapping_add(number as u16);
@@ -242,7 +245,9 @@ pub(crate) fn can_be_reset(frame: &[u8]) -> bool {
 pub(crate) fn resets(frame: &[u8], delivered: u32) -> Option<Resets> {
     let layout = layout(frame).filter(|layout| layout.protocol == TCP)?;
     let tcp = layout.transport;
-    let (sequence, acknowledged, flags) = (double_word(frame, tcp + 4), double_word(frame, tcp + 8), frame[tcp + 13]);
+    let sequence = double_word(frame, tcp + 4);
+    let acknowledged = double_word(frame, tcp + 8);
+    let flags = frame[tcp + 13];
     if flags & RST != 0 {
         return None;
     }

@@ -54,7 +54,10 @@ mod tests {
     #[test]
     fn the_rate_is_kept_and_the_queue_is_bounded() {
         for rate in [1, 56_000, MEGABIT, 1000 * MEGABIT] {
-            let (mut link, mut left, mut last, mut dropped) = (Shaper::default(), 0u64, 0, 0);
+            let mut link = Shaper::default();
+            let mut left = 0u64;
+            let mut last = 0;
+            let mut dropped = 0;
             for i in 0..10_000u64 {
                 let now = i * 10_000;
                 match link.admit(now, 1500, rate) {

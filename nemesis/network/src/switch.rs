@@ -103,7 +103,8 @@ impl Fabric {
         let failed = |step| move |errno: nix::Error| FabricError::Thread { step, source: errno.into() };
         let signal =
             || EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK).map_err(failed("create a signal"));
-        let (stop, changed) = (Arc::new(signal()?), signal()?);
+        let stop = Arc::new(signal()?);
+        let changed = signal()?;
         let wakeups = Wakeups::new(&sockets, Arc::clone(&stop), &changed).map_err(failed("create the poller"))?;
         let names: Vec<String> = ports.into_iter().map(|port| port.name).collect();
         let capture = options.capture.as_ref().map(|path| {

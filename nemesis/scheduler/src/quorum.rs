@@ -27,7 +27,8 @@ impl QuorumSplit {
             let part: BTreeSet<usize> = part.iter().copied().collect();
             part.into_iter().map(|at| nodes[at].clone()).collect::<Vec<Host>>()
         };
-        let (healed, unavailable) = (names(&order[..first]), names(&order[first..]));
+        let healed = names(&order[..first]);
+        let unavailable = names(&order[first..]);
         let summary = format!("{}, while {} must serve", unavailable.join(" "), healed.join(" "));
         let fault = if seed.decide(&[2]).chance(0.5) {
             ResolvedFault::on_hosts(Effect::Hosts(HostFault::Kill), unavailable.clone(), format!("kill: {summary}"))

@@ -363,12 +363,15 @@ impl FaultScheduler {
         let ScheduledFault { timed, state, .. } = &mut self.planned[index];
         assert_ne!(*state, ScheduleState::Abandoned, "fault {} is abandoned twice", timed.number);
         *state = ScheduleState::Abandoned;
-        let (fault, kind) = (timed.number, timed.fault.kind().name());
+        let fault = timed.number;
+        let kind = timed.fault.kind().name();
         let description = format!("{kind}: not injected: {why}");
         let mut commands = Vec::new();
         for (stage, transition) in [(Stage::Start, FaultTransition::Starts), (Stage::End, FaultTransition::Ends)] {
             commands.extend(self.on_transition(fault, transition, now));
-            let (description, hosts, links) = (description.clone(), Vec::new(), Vec::new());
+            let description = description.clone();
+            let hosts = Vec::new();
+            let links = Vec::new();
             commands.push(FaultCommand::Fault(FaultEvent {
                 fault,
                 stage,
@@ -387,7 +390,8 @@ impl FaultScheduler {
     fn never_due(&mut self, index: usize) -> [FaultCommand; 2] {
         let ScheduledFault { timed, state, .. } = &mut self.planned[index];
         *state = ScheduleState::Abandoned;
-        let (fault, kind) = (timed.number, timed.fault.kind().name());
+        let fault = timed.number;
+        let kind = timed.fault.kind().name();
         let description =
             format!("{kind}: not injected: scheduled for {:?}, but the main phase ended earlier", timed.at);
         not_injected(fault, kind, description)
@@ -408,7 +412,8 @@ impl FaultScheduler {
         active.before = before;
         active.step = Step::Applied;
         active.due = active.duration.map(|duration| now.saturating_add(duration));
-        let (event, details) = (active.event(Stage::Start), active.details());
+        let event = active.event(Stage::Start);
+        let details = active.details();
         self.update_membership(number, Stage::Start);
         let mut commands = self.on_transition(number, FaultTransition::Starts, now);
         commands
@@ -418,8 +423,8 @@ impl FaultScheduler {
 
     /// Reports the measurement of a fault.
     pub fn measured(&mut self, number: u64, stage: Stage, findings: FaultFindings, now: u64) -> Vec<FaultCommand> {
-        let (step, summary) =
-            (if stage == Stage::Start { Step::Applied } else { Step::Measuring }, findings.description());
+        let step = if stage == Stage::Start { Step::Applied } else { Step::Measuring };
+        let summary = findings.description();
         let Some(active) = self.at(number, step) else { return Vec::new() };
         let (verified, description) = match (stage, &active.before[..]) {
             (Stage::End, _) if active.resolved.permanent && findings == FaultFindings::default() => {
@@ -438,7 +443,8 @@ impl FaultScheduler {
         if stage == Stage::Start {
             active.step = Step::Active;
             let wait = |due: u64| FaultCommand::Wait { at: due.max(now), timer: FaultTimer::Heal { number } };
-            let (heal_requested, wait) = (active.heal_requested, active.due.map(wait));
+            let heal_requested = active.heal_requested;
+            let wait = active.due.map(wait);
             commands.extend(self.end_absent_outages());
             if heal_requested { commands.extend(self.heal(number)) } else { commands.extend(wait) }
         } else {

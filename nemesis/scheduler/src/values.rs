@@ -19,7 +19,8 @@ impl ObservedValues {
             return Vec::new();
         };
         let change = |(name, new): &(Value, Value)| {
-            let (name, new) = (name.as_text()?, new.as_text()?);
+            let name = name.as_text()?;
+            let new = new.as_text()?;
             let old = self.0.insert(name.clone(), new.clone()).filter(|old| old != new)?;
             Some((name.clone(), [old, new.clone()]))
         };

@@ -30,7 +30,8 @@ impl<M: Machine> TestNetwork<M> {
 
     /// Processes `inputs` and all resulting inputs in FIFO order. Returns every effect, including sends and syncs.
     pub fn step(&mut self, inputs: impl IntoIterator<Item = (usize, Input<M>)>) -> Vec<(usize, Effect<M>)> {
-        let (mut queue, mut emitted): (VecDeque<_>, Vec<_>) = (inputs.into_iter().collect(), Vec::new());
+        let mut queue: VecDeque<_> = inputs.into_iter().collect();
+        let mut emitted: Vec<_> = Vec::new();
         let now = self.now();
         while let Some((node, input)) = queue.pop_front() {
             if self.dead.contains(&node) {

@@ -75,7 +75,8 @@ impl<S: System> Cluster<S> {
     /// Starts the nodes and delivers their first messages, which do not count as sent.
     pub(crate) fn seeded(options: &str, seed: u64) -> Self {
         let options = parse::<S>(options);
-        let (count, settings) = (S::TARGET.facts(&options).unwrap().nodes(), Node::<S>::config(&options, seed));
+        let count = S::TARGET.facts(&options).unwrap().nodes();
+        let settings = Node::<S>::config(&options, seed);
         let mut cluster = Cluster {
             nodes: (0..count).map(|node| Node::new(&settings, NodeId(node))).collect(),
             logs: vec![Vec::new(); count.into()],
@@ -110,13 +111,16 @@ impl<S: System> Cluster<S> {
         if self.dead.contains(&node) {
             return;
         }
-        let (now, mut effects, mut syncs) = (self.clock(), Effects::default(), false);
+        let now = self.clock();
+        let mut effects = Effects::default();
+        let mut syncs = false;
         self.nodes[node].step(input, now, &mut effects);
         for effect in effects.drain() {
             match effect {
                 Effect::Send { to, message } => {
                     self.sent.push(message.message().clone());
-                    let (number, due) = (self.sent.len(), self.now + ms(self.delays.next().unwrap()));
+                    let number = self.sent.len();
+                    let due = self.now + ms(self.delays.next().unwrap());
                     self.in_flight.push(InFlight { from: node, to: to.0.into(), message, number, due });
                 }
                 Effect::SetTimer { timer, after } => _ = self.timers.insert((node, timer), self.now + after),

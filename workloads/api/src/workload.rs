@@ -98,7 +98,8 @@ impl ConfiguredWorkload {
 
     /// Applies the workload's rate, count and time limits to a generator.
     pub fn limit(&self, mut generator: Box<dyn Generator>, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
-        let (options, slots) = (&self.options, size.concurrency);
+        let options = &self.options;
+        let slots = size.concurrency;
         if let Some(ops) = options.has(OPS).then(|| options.maybe_integer(OPS)).flatten() {
             generator = Box::new(OpLimit::new(generator, ops, slots));
         }

@@ -185,7 +185,8 @@ impl Generator for Kafka {
         let slots = self.consumers.len() as i64;
         let Some(consumer) = self.consumers.get_mut(slot.index) else { return Next::Done };
         consumer.invoked += 1;
-        let (seed, number) = (self.seed, consumer.invoked);
+        let seed = self.seed;
+        let number = consumer.invoked;
         let decide = |topic| seed.decide(&[slot.index as u64, number as u64, topic]);
         if consumer.process != Some(slot.process) || decide(2).unit() < self.reassign {
             (consumer.process, consumer.offsets) = (Some(slot.process), None);

@@ -62,7 +62,8 @@ impl duress_core::plugin::Workload for LeaseWorkload {
     }
 
     fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
-        let (hold, lease) = (options.duration("hold"), options.duration("lease"));
+        let hold = options.duration("hold");
+        let lease = options.duration("lease");
         if hold < lease * 2 {
             let message = format!(
                 "workload.hold ({hold:?}) must be at least twice workload.lease ({lease:?}), or no renewal is tested"

@@ -54,7 +54,8 @@ impl duress_core::plugin::Workload for PnCounterWorkload {
 
 impl Workload for PnCounterWorkload {
     fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
-        let (max_amount, negative) = (options.integer("max_amount") as i64, options.flag("negative"));
+        let max_amount = options.integer("max_amount") as i64;
+        let negative = options.flag("negative");
         Box::new(Sum { max_amount, negative, seed, nodes: size.nodes, begun: vec![0; size.concurrency] })
     }
 

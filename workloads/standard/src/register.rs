@@ -156,9 +156,11 @@ impl duress_core::plugin::Workload for RegisterWorkload {
 
 impl Workload for RegisterWorkload {
     fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
-        let (readers, deletes) = (options.integer("readers") as usize, deletes(options));
+        let readers = options.integer("readers") as usize;
+        let deletes = deletes(options);
         let options = RegisterWorkloadOptions::from_opts(options);
-        let (keys, ops_per_key) = (options.keys, options.ops_per_key);
+        let keys = options.keys;
+        let ops_per_key = options.ops_per_key;
         Box::new(Keyed::new(Registers { options, readers, deletes }, keys, ops_per_key, size, seed))
     }
 

@@ -112,11 +112,14 @@ impl duress_core::plugin::Workload for TransactionWorkload {
 impl Workload for TransactionWorkload {
     fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
         let [keys, ops_per_key] = ["keys", "ops_per_key"].map(|name| options.integer(name));
-        let (keys, ops_per_key, registers) = (keys as usize, ops_per_key as u32, options.integer("registers"));
+        let keys = keys as usize;
+        let ops_per_key = ops_per_key as u32;
+        let registers = options.integer("registers");
         match self {
             TransactionWorkload::Lists | TransactionWorkload::Registers => {
                 let write = if matches!(self, TransactionWorkload::Lists) { "append" } else { "w" };
-                let (steps, mix) = (options.integer("steps"), options.weights(MIX).to_vec());
+                let steps = options.integer("steps");
+                let mix = options.weights(MIX).to_vec();
                 let writes_per_key = options.maybe_integer("writes_per_key");
                 Box::new(Keyed::new(
                     Groups { registers, steps, mix, write, writes_per_key },

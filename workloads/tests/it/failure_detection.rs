@@ -11,20 +11,25 @@ use duress_textbook_workloads::failure_detection::Detection;
 /// Checks n1's replies, each given as its time in milliseconds and whether it suspects n2.
 fn check(kind: &str, answers: &[(u64, bool)]) -> Report {
     let at = |ms: u64, kind| Event { time: Time(ms * 1_000_000), kind };
-    let (nodes, clients) = (vec!["n1".into(), "n2".into()], Vec::new());
-    let (scenario, version) = ("test".into(), Header::VERSION);
+    let nodes = vec!["n1".into(), "n2".into()];
+    let clients = Vec::new();
+    let scenario = "test".into();
+    let version = Header::VERSION;
     let mut events =
         vec![at(0, EventKind::Header(Header { version, scenario, seed: 0, nodes, clients, started_unix_ms: 0 }))];
     for (ms, stage) in [(1_000, Stage::Start), (3_000, Stage::End)] {
-        let (what, hosts) = ("n2 is killed".into(), vec!["n2".into()]);
+        let what = "n2 is killed".into();
+        let hosts = vec!["n2".into()];
         let fault = FaultEvent { fault: 1, stage, kind: kind.into(), what, hosts, links: Vec::new() };
         events.push(at(ms, EventKind::Fault(fault)));
     }
     for (ms, names) in answers {
-        let (process, op) = (Process(1), Op::new(Function::named("suspects"), Value::Nil));
+        let process = Process(1);
+        let op = Op::new(Function::named("suspects"), Value::Nil);
         events.push(at(*ms, EventKind::Invoke(Invocation { process, client: None, op: op.clone() })));
         let result = Value::Vector(names.then_some(Value::from("n2")).into_iter().collect());
-        let (outcome, node) = (Outcome::Ok, Some("n1".into()));
+        let outcome = Outcome::Ok;
+        let node = Some("n1".into());
         let answer = Completion { process, outcome, op, result, error: None, node, term: None };
         events.push(at(*ms, EventKind::Complete(answer)));
     }

@@ -29,7 +29,8 @@ pub(crate) fn check(run: &Run<'_>, options: &Opts, mut findings: Findings) -> Re
     let Some(limit) = options.maybe_number(MAX_LOAD.name) else { return Ok(findings) };
     let outside = non_members(run.events);
     let is_member = |copy: &Entry<'_>| copy.operation.node.as_ref().is_some_and(|node| !outside.contains(node));
-    let (mut answered, mut replicas) = (BTreeSet::new(), BTreeMap::<&str, Vec<Entry<'_>>>::new());
+    let mut answered = BTreeSet::new();
+    let mut replicas = BTreeMap::<&str, Vec<Entry<'_>>>::new();
     let is_sampled = |copy: &Entry<'_>| copy.is_final && copy.key().is_ok_and(|key| (0..SAMPLE as i64).contains(&key));
     for copy in succeeded(run, "inspect").into_iter().filter(|copy| is_sampled(copy) && is_member(copy)) {
         // A node answers nil for a collection that it does not replicate.

@@ -73,7 +73,9 @@ fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Finding
     for insert in invoked(run, "insert").into_iter().filter(|insert| insert.operation.outcome != Outcome::Fail) {
         inserts.entry(insert.key()?).or_default().insert(insert.argument()?, insert);
     }
-    let (mut findings, mut read_back, mut reported) = (Findings::default(), BTreeSet::new(), BTreeSet::new());
+    let mut findings = Findings::default();
+    let mut read_back = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     let mut replicas: BTreeMap<i64, (BTreeSet<i64>, Entry<'_>)> = BTreeMap::new();
     let none = BTreeMap::new();
     let copies = succeeded(run, "inspect").into_iter().filter(|copy| !copy.result().is_nil());
@@ -81,7 +83,8 @@ fn check(run: &Run<'_>, has_fresh_reads: bool, inspects: bool) -> Result<Finding
     let mut reads: Vec<Entry<'_>> = succeeded(run, "list").into_iter().chain(copies).collect();
     reads.sort_by_key(|read| !read.is_final);
     for read in reads {
-        let (key, node) = (read.key()?, read.node());
+        let key = read.key()?;
+        let node = read.node();
         let elements: BTreeSet<i64> = read.integers(Some(read.result()))?.into_iter().collect();
         let inserts = inserts.get(&key).unwrap_or(&none);
         for element in

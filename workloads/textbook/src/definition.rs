@@ -166,7 +166,8 @@ impl duress_core::plugin::Workload for Definition {
 
 impl Workload for Definition {
     fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator> {
-        let (options, invoked) = (options.clone(), vec![0; size.concurrency]);
+        let options = options.clone();
+        let invoked = vec![0; size.concurrency];
         Box::new(Progress { definition: *self, options, nodes: size.nodes, seed, written: Vec::new(), invoked })
     }
 

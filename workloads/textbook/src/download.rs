@@ -85,7 +85,8 @@ fn check_reciprocity(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     let mut findings = Findings::default();
     for read in succeeded(run, "download") {
-        let (node, pieces) = (read.node(), read.require(read.result().as_sequence())?);
+        let node = read.node();
+        let pieces = read.require(read.result().as_sequence())?;
         let missing = pieces.iter().filter(|piece| piece.is_nil()).count();
         if let Some((number, _)) =
             (0..).zip(pieces).find(|(number, piece)| !piece.is_nil() && piece.as_int() != Some(*number))

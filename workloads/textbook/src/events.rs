@@ -32,7 +32,8 @@ pub(crate) static WORKLOAD: Definition = Definition {
 
 /// Whether an event satisfies every condition of a subscription.
 fn matches(subscription: &Value, event: Entry<'_>) -> bool {
-    let (op, condition) = (&event.operation.op, |name: &str| subscription.get(name));
+    let op = &event.operation.op;
+    let condition = |name: &str| subscription.get(name);
     let price = op.value.get("price");
     condition("topic").is_none_or(|topic| Some(topic) == op.key.as_ref())
         && condition("min-price").is_none_or(|min| price >= Some(min))
@@ -44,11 +45,14 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     for event in invoked(run, "publish").into_iter().filter(|event| event.operation.outcome != Outcome::Fail) {
         events.insert(event.require(event.operation.op.value.get("id").and_then(Value::as_int))?, event);
     }
-    let (mut findings, mut deliveries) = (Findings::default(), 0);
+    let mut findings = Findings::default();
+    let mut deliveries = 0;
     for read in succeeded(run, "deliveries") {
-        let (node, subscription) = (read.node(), read.require(read.result().get("subscription"))?);
+        let node = read.node();
+        let subscription = read.require(read.result().get("subscription"))?;
         // The latest acknowledged event of each publisher that has been delivered.
-        let (mut seen, mut latest) = (BTreeSet::new(), BTreeMap::new());
+        let mut seen = BTreeSet::new();
+        let mut latest = BTreeMap::new();
         for id in read.integers(read.result().get("events"))?.into_iter().filter(|id| seen.insert(*id)) {
             let Some(event) = events.get(&id).filter(|event| matches(subscription, **event)) else {
                 findings.violation(

@@ -67,7 +67,9 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     for job in succeeded(run, "submit") {
         jobs.insert(job.key()?, (job, job.require(expected_output(&job.operation.op.value))?));
     }
-    let (mut findings, mut read_back, mut reported) = (Findings::default(), BTreeSet::new(), BTreeSet::new());
+    let mut findings = Findings::default();
+    let mut read_back = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     for read in succeeded(run, "output") {
         let id = read.key()?;
         let Some((job, expected)) = jobs.get(&id).filter(|(job, _)| run.precedes(job.index, read.index)) else {
@@ -78,7 +80,8 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         let copies = |among: &[Value], line: &Value| among.iter().filter(|other| *other == line).count();
         let wrong = expected.iter().chain(lines).find(|line| copies(lines, line) != copies(expected, line));
         if let Some(line) = wrong.filter(|_| reported.insert(id)) {
-            let (found, wanted) = (count(copies(lines, line), "time"), copies(expected, line));
+            let found = count(copies(lines, line), "time");
+            let wanted = copies(expected, line);
             findings.violation(
                 AnomalyKind::named("wrong_result"),
                 format!("The output of job {id} has the line {line} {found} instead of {wanted}."),

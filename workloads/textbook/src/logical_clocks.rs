@@ -81,8 +81,8 @@ impl<'a> Logs<'a> {
     /// the logs is left out, with all that follow from it.
     fn causal_pasts(&self) -> Vec<Vec<Vec<u32>>> {
         let mut pasts: Vec<Vec<Vec<u32>>> = vec![Vec::new(); self.events.len()];
-        let (mut ready, mut blocked): (Vec<usize>, BTreeMap<EventId, Vec<usize>>) =
-            ((0..pasts.len()).collect(), BTreeMap::new());
+        let mut ready: Vec<usize> = (0..pasts.len()).collect();
+        let mut blocked: BTreeMap<EventId, Vec<usize>> = BTreeMap::new();
         while let Some(log) = ready.pop() {
             let id = (log, pasts[log].len());
             let Some(event) = self.get(id) else { continue };
@@ -119,7 +119,8 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         );
         findings.violation(AnomalyKind::named("wrong_timestamps"), description, &[logs.reads[a.0], logs.reads[b.0]]);
     };
-    let (total, mut checked) = (logs.events.iter().map(Vec::len).sum(), 0);
+    let total = logs.events.iter().map(Vec::len).sum();
+    let mut checked = 0;
     let pasts = if logs.is_vector { logs.causal_pasts() } else { Vec::new() };
     for (log, events) in logs.events.iter().enumerate() {
         for (index, event) in

@@ -53,7 +53,8 @@ fn down_during<'a>(run: &'a Run<'_>, lookup: Entry<'_>, within: u64, changes: &[
     if lookup.is_final {
         return Some(Vec::new());
     }
-    let (from, to) = (Time(lookup.operation.invoked_at().0.checked_sub(within)?), lookup.operation.completed_at()?);
+    let from = Time(lookup.operation.invoked_at().0.checked_sub(within)?);
+    let to = lookup.operation.completed_at()?;
     let is_steady = |fault: &FaultSpan| {
         let is_absence = takes_down(&fault.kind) || fault.kind == "remove-node";
         is_absence && fault.start <= Some(from) && fault.end.is_none_or(|end| end > to)
@@ -80,7 +81,9 @@ fn check_lookups<'a>(
     let nodes = run.header.iter().flat_map(|header| &header.nodes).map(|node| node.as_str());
     let without_id: Vec<&str> = nodes.filter(|node| !ids.contains_key(node)).collect();
     let times: Vec<Time> = facts(run, MEMBER).map(|(time, _)| time).collect();
-    let (mut changes, mut absent, mut checked) = (facts(run, MEMBER).peekable(), BTreeSet::new(), 0);
+    let mut changes = facts(run, MEMBER).peekable();
+    let mut absent = BTreeSet::new();
+    let mut checked = 0;
     for lookup in succeeded(run, "lookup") {
         while let Some((_, change)) = changes.next_if(|(time, _)| *time <= lookup.operation.invoked_at()) {
             match change.value {
@@ -90,7 +93,8 @@ fn check_lookups<'a>(
         }
         let are_ids_known = || without_id.iter().all(|node| absent.contains(node));
         let Some(down) = down_during(run, lookup, within, &times).filter(|_| are_ids_known()) else { continue };
-        let (key, answer) = (lookup.key()?, lookup.require(lookup.result().as_text())?.as_str());
+        let key = lookup.key()?;
+        let answer = lookup.require(lookup.result().as_text())?.as_str();
         let is_gone = |node: &str| down.contains(&node) || absent.contains(&node);
         let mut clockwise = ring.range((key, "")..).chain(ring.range(..(key, ""))).map(|(_, node)| *node);
         if let Some(owner) = clockwise.find(|node| !is_gone(node)).filter(|owner| *owner != answer) {
@@ -119,9 +123,11 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         return Ok(findings);
     }
     for (claim, next) in ring.values().zip(ring.values().cycle().skip(1)) {
-        let (last, first) = (claim.field("last")?, next.field("first")?);
+        let last = claim.field("last")?;
+        let first = next.field("first")?;
         if last.wrapping_add(1).rem_euclid(RING_SIZE) != first {
-            let (node, other) = (claim.node(), next.node());
+            let node = claim.node();
+            let other = next.node();
             let description = format!(
                 "Keys have two owners or none: the range of {node} ends at {last}, and that of {other} starts at {first}."
             );

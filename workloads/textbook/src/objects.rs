@@ -58,12 +58,15 @@ fn check(run: &Run<'_>, counts_copies: bool) -> Result<Findings, Unreadable> {
         let first: Entry<'_> = *stores.entry(store.key()?).or_insert(store);
         store.require((first.operation.op.value == store.operation.op.value).then_some(()))?;
     }
-    let (mut findings, mut read_back, mut reported) = (Findings::default(), BTreeSet::new(), BTreeSet::new());
+    let mut findings = Findings::default();
+    let mut read_back = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     for fetch in succeeded(run, "fetch") {
         let key = fetch.key()?;
         let Some(store) = stores.get(&key).filter(|store| run.precedes(store.index, fetch.index)) else { continue };
         read_back.extend(fetch.is_final.then_some(key));
-        let (stored, node) = (&store.operation.op.value, fetch.node());
+        let stored = &store.operation.op.value;
+        let node = fetch.node();
         if fetch.result() != stored && reported.insert(key) {
             let (kind, description) = match fetch.result() {
                 Value::Nil => {

@@ -41,7 +41,8 @@ pub(crate) static WORKLOAD: Definition = Definition {
 
 /// Compares the blocks that nodes have reported as final.
 fn check_finality(run: &Run<'_>, findings: &mut Findings) {
-    let (mut blocks, mut reported) = (BTreeMap::new(), BTreeSet::new());
+    let mut blocks = BTreeMap::new();
+    let mut reported = BTreeSet::new();
     for event in run.events {
         if let EventKind::Observation(report) = &event.kind
             && let (None, Some(height), Some(block)) = (&report.role, report.index, report.digest)
@@ -70,12 +71,14 @@ fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<usize, Unreada
     let (finals, polls): (Vec<_>, Vec<_>) = succeeded(run, STAKES).into_iter().partition(|read| read.is_final);
     let is_honest = |read: &&Entry<'_>| read.result().get("honest") == Some(&Value::Bool(true));
     let honest: BTreeSet<&str> = finals.iter().filter(is_honest).map(|read| read.node()).collect();
-    let (mut accused, mut reported) = (BTreeMap::new(), BTreeSet::new());
+    let mut accused = BTreeMap::new();
+    let mut reported = BTreeSet::new();
     for poll in polls {
         names(poll, "accused")?.into_iter().for_each(|name| _ = accused.entry(name).or_insert(poll));
     }
     for read in finals {
-        let (slashed, node) = (names(read, "slashed")?, read.node());
+        let slashed = names(read, "slashed")?;
+        let node = read.node();
         for name in slashed.iter().filter(|name| honest.contains(*name) && reported.insert(**name)) {
             findings.violation(
                 AnomalyKind::named("wrongly_slashed"),
@@ -95,7 +98,9 @@ fn check_stakes(run: &Run<'_>, findings: &mut Findings) -> Result<usize, Unreada
 }
 
 fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
-    let (mut findings, mut confirmed, mut reported) = (Findings::default(), BTreeMap::new(), BTreeSet::new());
+    let mut findings = Findings::default();
+    let mut confirmed = BTreeMap::new();
+    let mut reported = BTreeSet::new();
     check_finality(run, &mut findings);
     let slashing = match options.flag(STAKES).then(|| check_stakes(run, &mut findings)).transpose()? {
         Some(0) => " No client saw an accusation, so slashing was not tested.".to_owned(),
@@ -103,10 +108,12 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         None => String::new(),
     };
     for payment in succeeded(run, "pay") {
-        let (coin, payee) = (payment.key()?, payment.require(payment.result().as_int())?);
+        let coin = payment.key()?;
+        let payee = payment.require(payment.result().as_int())?;
         let (other, first) = *confirmed.entry(coin).or_insert((payee, payment));
         if other != payee && reported.insert(coin) {
-            let (a, b) = (first.node(), payment.node());
+            let a = first.node();
+            let b = payment.node();
             findings.violation(
                 AnomalyKind::named("double_spend"),
                 format!("Double spend: {a} confirmed coin {coin} for payee {other}, and {b} for {payee}."),

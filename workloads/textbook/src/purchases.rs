@@ -24,7 +24,8 @@ pub(crate) static WORKLOAD: Definition = Definition {
 };
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
-    let (mut findings, mut settled) = (Findings::default(), BTreeMap::new());
+    let mut findings = Findings::default();
+    let mut settled = BTreeMap::new();
     let reads: Vec<_> = succeeded(run, "settlements").into_iter().filter(|read| read.is_final).collect();
     for read in &reads {
         for outcome in ["paid", "refunded"] {
@@ -48,7 +49,8 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     }
     let has_all_ledgers = run.header.as_ref().is_some_and(|header| header.nodes.len() == reads.len());
     for purchase in succeeded(run, "purchase").into_iter().filter(|_| has_all_ledgers) {
-        let (contract, outcome) = (purchase.key()?, purchase.require(purchase.result().as_text())?);
+        let contract = purchase.key()?;
+        let outcome = purchase.require(purchase.result().as_text())?;
         if !settled.contains_key(&(contract, outcome.as_str())) {
             findings.violation(
                 AnomalyKind::Lost,

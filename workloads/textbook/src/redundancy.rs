@@ -18,7 +18,8 @@ pub(crate) fn check(
     findings: &mut Findings,
 ) -> Result<bool, Unreadable> {
     // Unlike the header, the requests leave out helper nodes.
-    let (requests, outside) = (invoked(run, HOLDINGS), non_members(run.events));
+    let requests = invoked(run, HOLDINGS);
+    let outside = non_members(run.events);
     if requests.is_empty() {
         return Ok(false);
     }
@@ -42,7 +43,8 @@ pub(crate) fn check(
     }
     let lacking: Vec<_> = copies.iter().filter(|(_, copies)| **copies < wanted).collect();
     if let Some((key, copies)) = lacking.first() {
-        let (objects, nodes) = (count(lacking.len(), "object"), count(**copies, "node"));
+        let objects = count(lacking.len(), "object");
+        let nodes = count(**copies, "node");
         let description = format!("Not repaired: {objects}, such as {key}, which is on {nodes} instead of {wanted}.");
         findings.violation(AnomalyKind::named("too_few_copies"), description, &[stores[*key]]);
     }

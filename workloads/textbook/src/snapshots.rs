@@ -39,7 +39,8 @@ pub(crate) static WORKLOAD: Definition = Definition {
 };
 
 fn check(run: &Run<'_>) -> Result<Findings, Unreadable> {
-    let (mut findings, snapshots) = (Findings::default(), succeeded(run, "snapshot"));
+    let mut findings = Findings::default();
+    let snapshots = succeeded(run, "snapshot");
     for snapshot in snapshots.iter().copied() {
         let balances = snapshot.integers(snapshot.result().get("balances"))?;
         let in_transit = snapshot.integers(snapshot.result().get("in-transit"))?;

@@ -41,21 +41,26 @@ struct Reading<'a> {
 
 fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
     let drift = |nanos: i128| nanos * i128::from(options.integer("max_drift_ppm")) / 1_000_000;
-    let (mut findings, reads) = (Findings::default(), succeeded(run, "time"));
+    let mut findings = Findings::default();
+    let reads = succeeded(run, "time");
     // The tightest bounds so far. They are shifted by the drift since time zero, so that they age correctly.
-    let (mut lowest, mut highest): (Option<Reading<'_>>, Option<Reading<'_>>) = (None, None);
+    let mut lowest: Option<Reading<'_>> = None;
+    let mut highest: Option<Reading<'_>> = None;
     let mut offsets: BTreeMap<&str, Vec<i128>> = BTreeMap::new();
     for entry in reads.iter().copied() {
         let [time, error] =
             [entry.field("time-us")?, entry.field("error-us")?].map(|micros| i128::from(micros) * 1_000);
         let (from, to) =
             (i128::from(entry.operation.invoked_at().0), i128::from(entry.require(entry.operation.completed_at())?.0));
-        let (low, high) = (time - error - to - drift(to - from), time + error - from + drift(to - from));
+        let low = time - error - to - drift(to - from);
+        let high = time + error - from + drift(to - from);
         offsets.entry(entry.node()).or_default().push(low.midpoint(high));
         let behind = highest.as_ref().map(|other| (other.low - drift(from) - high, other.entry));
         let ahead = lowest.as_ref().map(|other| (low - other.high - drift(from), other.entry));
         if let Some((excess, other)) = behind.into_iter().chain(ahead).find(|(excess, _)| *excess > 0) {
-            let (excess, a, b) = (span(Duration::from_nanos(excess as u64)), other.node(), entry.node());
+            let excess = span(Duration::from_nanos(excess as u64));
+            let a = other.node();
+            let b = entry.node();
             findings.violation(
                 AnomalyKind::named("clock_error"),
                 format!("Readings of {a} and {b} differ by {excess} more than their error bounds allow."),
@@ -75,7 +80,8 @@ fn check(run: &Run<'_>, options: &Opts) -> Result<Findings, Unreadable> {
         Duration::from_nanos(medians.last().zip(medians.first()).map_or(0, |(last, first)| last - first) as u64);
     findings.metrics.push(("clock_difference_ms", spread.as_secs_f64() * 1e3));
     findings.cover("readings compared", reads.len(), reads.len());
-    let (spread, checked) = (span(spread), count(reads.len(), "reading"));
+    let spread = span(spread);
+    let checked = count(reads.len(), "reading");
     findings.conclude(format!(
         "The clocks agree within their error bounds, and typically differ by {spread}; {checked} checked."
     ))

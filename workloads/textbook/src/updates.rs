@@ -24,9 +24,11 @@ pub(crate) static WORKLOAD: Definition = Definition {
 
 fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
     let submitted: BTreeSet<i64> = invoked(run, "spread").iter().map(|one| one.argument()).collect::<Result<_, _>>()?;
-    let (mut findings, acknowledged) = (Findings::default(), succeeded(run, "spread"));
+    let mut findings = Findings::default();
+    let acknowledged = succeeded(run, "spread");
     for read in succeeded(run, "updates") {
-        let (node, known) = (read.node(), BTreeSet::from_iter(read.integers(Some(read.result()))?));
+        let node = read.node();
+        let known = BTreeSet::from_iter(read.integers(Some(read.result()))?);
         if let Some(update) = known.difference(&submitted).next() {
             findings.violation(
                 AnomalyKind::Unexpected,
@@ -37,7 +39,8 @@ fn check(run: &Run<'_>, _: &Opts) -> Result<Findings, Unreadable> {
         let missed: Vec<_> =
             acknowledged.iter().filter(|one| one.argument().is_ok_and(|update| !known.contains(&update))).collect();
         if let (Some(first), true) = (missed.first(), read.is_final) {
-            let (missed, update) = (count(missed.len(), "update"), first.argument()?);
+            let missed = count(missed.len(), "update");
+            let update = first.argument()?;
             findings.violation(
                 AnomalyKind::Lost,
                 format!("{node} never learned {missed}, such as {update}."),

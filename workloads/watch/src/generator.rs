@@ -86,7 +86,8 @@ impl WatchGenerator {
         let revision = revisions.iter().nth(decide(0).below(revisions.len().max(1) as u64) as usize).copied();
         // Half of the compactions take the newest revision, and half of the replays the oldest that remains.
         let choose = |boundary: Option<i64>| boundary.filter(|_| decide(2).chance(0.5)).or(revision);
-        let ([deletes, compactions, replays], key) = (self.shares, self.key(key));
+        let [deletes, compactions, replays] = self.shares;
+        let key = self.key(key);
         match decide(1).below(100) {
             point if point < deletes => Some(Op::on(Function::Write, key, Value::Nil)),
             point if point < deletes + compactions => {

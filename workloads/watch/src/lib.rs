@@ -53,8 +53,9 @@ impl duress_core::plugin::Workload for Watch {
     }
 
     fn check(&self, options: &Opts, _target: &str, _facts: &TargetFacts) -> Result<(), OptionError> {
-        let (subscribers, clients, keys) =
-            (subscribers(options), options.integer(CONCURRENCY), options.integer("keys"));
+        let subscribers = subscribers(options);
+        let clients = options.integer(CONCURRENCY);
+        let keys = options.integer("keys");
         if subscribers >= clients {
             let message = format!("workload.subscribers ({subscribers}) leaves no writer among {clients} clients");
             return Err(OptionError::new(&["subscribers", CONCURRENCY], message).suggest("raise `concurrency`"));

@@ -13,7 +13,8 @@ struct Checkout(tempfile::TempDir);
 
 impl Checkout {
     fn new() -> Checkout {
-        let (root, copy) = (crate::command::root(), Checkout(tempfile::tempdir().unwrap()));
+        let root = crate::command::root();
+        let copy = Checkout(tempfile::tempdir().unwrap());
         let templates = Path::new("xtask/templates");
         let templates = files(&root.join(templates)).unwrap().into_iter().map(|file| templates.join(file));
         for file in templates.chain([MANIFEST, MAIN, "Cargo.lock"].map(PathBuf::from)) {
@@ -43,7 +44,8 @@ impl Checkout {
 #[test]
 fn adds_one_folder_one_dependency_and_one_registration() {
     for kind in Kind::value_variants() {
-        let (checkout, Template { name, parent, list, .. }) = (Checkout::new(), kind.template());
+        let checkout = Checkout::new();
+        let Template { name, parent, list, .. } = kind.template();
         let before = checkout.contents();
         create(checkout.path(), *kind, "sample-plugin2").unwrap();
         let mut changed = checkout.contents();

@@ -69,7 +69,8 @@ mod tests {
 
     #[test]
     fn a_pattern_without_a_test_is_refused() {
-        let (long, names) = (LongTests::parse(TEXT), ["sweeps::disks", "hunt::deep"].map(String::from));
+        let long = LongTests::parse(TEXT);
+        let names = ["sweeps::disks", "hunt::deep"].map(String::from);
         assert_eq!(long.require_matches(&names), Ok(()));
         assert!(long.require_matches(&names[..1]).unwrap_err().contains("`hunt::deep`"));
     }

@@ -12,7 +12,8 @@ fn resolved(selection: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_tests_add_no_feature_to_the_default_build() {
-    let (default, tests) = (resolved("--edges=normal,build"), resolved("--workspace"));
+    let default = resolved("--edges=normal,build");
+    let tests = resolved("--workspace");
     let mut problems = Vec::new();
     for line in default.difference(&tests) {
         let (package, _) = line.rsplit_once(" [").unwrap();

@@ -45,7 +45,9 @@ impl ModuleTree {
                 let stem = root.with_file_name(child.join("/"));
                 pending.extend([(child.clone(), stem.with_extension("rs")), (child, stem.join("mod.rs"))]);
             }
-            let (mut paths, mut bindings, mut rest) = (Vec::new(), BTreeMap::new(), &tokens[..]);
+            let mut paths = Vec::new();
+            let mut bindings = BTreeMap::new();
+            let mut rest = &tokens[..];
             while let [first, tail @ ..] = rest {
                 let mut found = Vec::new();
                 if first.text == "use" {
@@ -101,7 +103,8 @@ impl ModuleTree {
             }
         }
         let reaches = |start: &ModulePath, goal: &ModulePath| {
-            let (mut seen, mut pending) = (BTreeSet::new(), vec![start]);
+            let mut seen = BTreeSet::new();
+            let mut pending = vec![start];
             while let Some(module) = pending.pop() {
                 if seen.insert(module) {
                     pending.extend(edges.keys().filter(|(from, _)| from == module).map(|(_, to)| to));

@@ -8,7 +8,8 @@ use crate::workspace::{PACKAGES, assert_none, root};
 fn a_published_library_is_documented_or_marked_as_internal() {
     assert_none(PACKAGES.iter().filter_map(|package| {
         let read = |file| read_to_string(root().join(&package.folder).join(file)).ok();
-        let (manifest, library) = (read("Cargo.toml")?, read("src/lib.rs")?);
+        let manifest = read("Cargo.toml")?;
+        let library = read("src/lib.rs")?;
         let is_internal = manifest.contains("(internal to Duress)") || manifest.contains("publish.workspace");
         let is_documented = library.contains("#![warn(missing_docs)]");
         (is_internal == is_documented).then(|| format!("{} must be either API or internal", package.folder))

@@ -56,7 +56,8 @@ pub(crate) fn code_and_literals(source: &str) -> (Vec<Token<'_>>, Vec<Literal<'_
 
 fn with_literals(source: &str) -> Vec<Token<'_>> {
     let all = lex(source);
-    let (mut rest, mut code) = (&all[..], Vec::new());
+    let mut rest = &all[..];
+    let mut code = Vec::new();
     while let Some(first) = rest.first() {
         if starts_with(rest, &["#", "[", "cfg", "(", "test", ")", "]"]) {
             rest = &rest[item_length(rest)..];
@@ -82,7 +83,8 @@ fn item_length(tokens: &[Token<'_>]) -> usize {
 }
 
 fn lex(mut rest: &str) -> Vec<Token<'_>> {
-    let (mut tokens, mut line) = (Vec::new(), 1);
+    let mut tokens = Vec::new();
+    let mut line = 1;
     while let Some(first) = rest.chars().next() {
         let length = comment_or_literal_length(rest).unwrap_or_else(|| {
             let length = match first {

@@ -19,7 +19,8 @@ impl Anomalies {
     /// The phenomena with every order from `weakest` to `strongest`.
     pub const fn new(phenomena: &[Phenomenon], weakest: Order, strongest: Order) -> Anomalies {
         let orders: u64 = (2 << strongest as u8) - (1 << weakest as u8);
-        let (mut bits, mut at) = (0, 0);
+        let mut bits = 0;
+        let mut at = 0;
         while at < phenomena.len() {
             bits |= orders << (phenomena[at] as u8 * 3);
             at += 1;

@@ -46,8 +46,10 @@ impl<'a> From<&'a Run<'a>> for RunView<'a> {
             return packed.into();
         }
         let Run { events, conventions, foreign, complete, end, excerpt, .. } = *run;
-        let (header, source) = (run.header.as_ref().map(Cow::Borrowed), Source::Expanded(run));
-        let (faults, phases) = (run.faults[..].into(), run.phases[..].into());
+        let header = run.header.as_ref().map(Cow::Borrowed);
+        let source = Source::Expanded(run);
+        let faults = run.faults[..].into();
+        let phases = run.phases[..].into();
         RunView {
             events,
             conventions,
@@ -92,8 +94,11 @@ impl<'a> RunView<'a> {
         let run = Run::from_events(events, Cow::Borrowed(&[]), history.is_truncated());
         let Run { conventions, foreign, complete, excerpt, .. } = run;
         let phases = run.phases.iter().map(|&(phase, time, at)| (phase, time, positions[at] as usize)).collect();
-        let (header, faults) = (run.header.map(Cow::Owned), run.faults.into());
-        let (end, source, selection) = (history.end(), Source::Packed(history), None);
+        let header = run.header.map(Cow::Owned);
+        let faults = run.faults.into();
+        let end = history.end();
+        let source = Source::Packed(history);
+        let selection = None;
         Ok(RunView {
             events,
             conventions,
@@ -250,8 +255,11 @@ impl<'a> RunView<'a> {
     /// A run with the [`events`](Self::events), faults and phases, but no operations.
     pub fn without_operations(&self) -> Run<'a> {
         let RunView { events, conventions, foreign, complete, end, excerpt, .. } = *self;
-        let (besides, before) = (self.besides(), self.before().to_vec());
-        let (header, faults, phases) = (self.header.as_deref().cloned(), self.faults.to_vec(), self.phases.to_vec());
+        let besides = self.besides();
+        let before = self.before().to_vec();
+        let header = self.header.as_deref().cloned();
+        let faults = self.faults.to_vec();
+        let phases = self.phases.to_vec();
         let (operations, spans) = Default::default();
         Run {
             events,

@@ -57,7 +57,8 @@ pub fn unknown_if_ambiguous(report: Report, assumption: &str, verdict: Verdict) 
     if !matches!((report.verdict, verdict), (Verdict::Valid, Verdict::Invalid) | (Verdict::Invalid, Verdict::Valid)) {
         return report;
     }
-    let (model, otherwise) = (&report.checker, report.verdict);
+    let model = &report.checker;
+    let otherwise = report.verdict;
     let summary = format!(
         "The verdict depends on whether {assumption}: {verdict} if so, otherwise {otherwise} (--model {model})."
     );

@@ -35,7 +35,8 @@ impl<'a> Context<'a> {
     /// The line of `text` that contains position `at`, and up to `margin` bytes on each side of that position.
     /// `structured` is the start of the line's record, if that was JSON or logfmt.
     pub(super) fn at(text: &'a str, at: usize, margin: usize, structured: Option<usize>) -> Context<'a> {
-        let (from, to) = (text.ceil_char_boundary(at.saturating_sub(margin)), text.floor_char_boundary(at + margin));
+        let from = text.ceil_char_boundary(at.saturating_sub(margin));
+        let to = text.floor_char_boundary(at + margin);
         let start = text[from..at].rfind('\n').map_or(from, |found| from + found + 1);
         let (line, after) = text[start..to].split_once('\n').unwrap_or((&text[start..to], ""));
         let record = structured.filter(|record| *record < start).map(|record| &text[record..start]);

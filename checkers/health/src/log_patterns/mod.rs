@@ -71,7 +71,8 @@ impl<'a> Search<'a> {
         let compile = |patterns: &[String]| -> Result<Vec<Regex>, String> {
             patterns.iter().map(|text| Regex::new(text).map_err(|error| format!("`{text}`: {error}"))).collect()
         };
-        let (added, ignored) = (compile(add)?, compile(ignore)?);
+        let added = compile(add)?;
+        let ignored = compile(ignore)?;
         Ok(Search {
             added,
             ignored,
@@ -109,10 +110,12 @@ impl<'a> Search<'a> {
         let Search { added, ignored, faults, provoked, positions, incarnations, deadline, tally } = self;
         // The logs of sidecars have no recorded positions.
         let causes = Causes::on(log.node, faults, if log.name == log.node { positions } else { &[] });
-        let (mut progress, mut failures) = (Progress::default(), 0);
+        let mut progress = Progress::default();
+        let mut failures = 0;
         let found = |found: Match<'_>| {
             let found = Match { start, ..found };
-            let (line, message) = (found.context.line, found.context.message());
+            let line = found.context.line;
+            let message = found.context.message();
             let quoted = || quote(log.name, found.line.number, &format!("{} {message}", line.trim()));
             if ignored.iter().any(|pattern| is_ignored(&found, pattern)) {
                 tally.ignored += 1;
@@ -232,7 +235,8 @@ impl Tally {
     }
 
     fn examination(self) -> Report {
-        let (failures, expected) = (self.failures.count, self.expected.count);
+        let failures = self.failures.count;
+        let expected = self.expected.count;
         let late = || format!("The time budget ran out after {} of {} log bytes.", self.searched, self.size);
         let shortfall = self.unreadable.first.first().cloned().or_else(|| self.out_of_time.then(late));
         let mut problems = self.failures.lines().chain(self.unreadable.lines());
@@ -262,7 +266,8 @@ impl Tally {
 
 /// The signature of the last crash in a log.
 pub fn last_crash(log: &str) -> Option<String> {
-    let (end, mut last) = (&log.as_bytes()[log.len().saturating_sub(LAST_CRASH_BYTES)..], None::<Site>);
+    let end = &log.as_bytes()[log.len().saturating_sub(LAST_CRASH_BYTES)..];
+    let mut last = None::<Site>;
     let found = |found: Match<'_>| {
         let site = Site::of(&found.context);
         if site.is_located() || !last.as_ref().is_some_and(Site::is_located) {

@@ -30,7 +30,9 @@ pub(super) struct Exception<'a> {
 impl<'a> Exception<'a> {
     /// The exception that `text` begins to report.
     pub(super) fn parse(text: &'a str) -> Option<Exception<'a>> {
-        let (mut frame, mut cause, mut unrelated) = (None, "", 0);
+        let mut frame = None;
+        let mut cause = "";
+        let mut unrelated = 0;
         let mut lines = text.lines().filter(|line| !line.trim().is_empty()).peekable();
         while let Some(line) = lines.next().filter(|_| unrelated <= MAX_UNRELATED_LINES) {
             // Exception groups draw a margin.

@@ -63,8 +63,11 @@ pub(super) fn scan(
     mut found: impl FnMut(Match<'_>),
 ) -> io::Result<()> {
     // Other threads may write into the middle of a report, so the context of a record includes its neighbours.
-    let (mut records, mut before, mut after) = (Records::new(log), VecDeque::new(), VecDeque::new());
-    let (mut last_reported, mut outcome) = (0, Ok(()));
+    let mut records = Records::new(log);
+    let mut before = VecDeque::new();
+    let mut after = VecDeque::new();
+    let mut last_reported = 0;
+    let mut outcome = Ok(());
     loop {
         while !fills_margin(&after) {
             match records.next() {
@@ -104,7 +107,8 @@ struct Window<'a> {
 
 impl Window<'_> {
     fn search(&self, added: &[Regex], deadline: Deadline, found: &mut impl FnMut(Match<'_>)) -> io::Result<()> {
-        let (record, lines) = (self.record, self.record.lines());
+        let record = self.record;
+        let lines = self.record.lines();
         let in_time = || if deadline.passed() { Err(io::Error::from(io::ErrorKind::TimedOut)) } else { Ok(()) };
         let is_added = |text: &str| added.iter().any(|pattern| pattern.is_match(text));
         let mut added_lines: Vec<bool> =

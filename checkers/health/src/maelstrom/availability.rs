@@ -60,7 +60,8 @@ impl Checker for Availability {
             &self.min_ok_fraction.map_or(".".into(), |minimum| format!("; {} % are required.", percent(minimum)));
         let mut violated = self.min_ok_fraction.is_some_and(|minimum| fraction < minimum);
         for (function, attempts) in by_function.iter().filter(|(_, all)| self.every_function && never_succeeded(all)) {
-            let (tried, error) = (text::count(attempts.len(), "attempt"), attempts[0].error_name().unwrap_or("none"));
+            let tried = text::count(attempts.len(), "attempt");
+            let error = attempts[0].error_name().unwrap_or("none");
             summary += &format!(" No `{function}` succeeded in {tried} (first error: {error}).");
             violated = true;
         }

@@ -56,7 +56,8 @@ fn requests<'r>(run: &'r Run<'_>) -> impl Iterator<Item = &'r Operation> {
 /// the operations invoked. `None` if nothing was invoked.
 pub fn messages_per_operation(run: &RunView<'_>) -> Option<f64> {
     // Each incarnation of a node counts from zero.
-    let (mut total, mut counted) = (0.0, BTreeMap::<&Host, f64>::new());
+    let mut total = 0.0;
+    let mut counted = BTreeMap::<&Host, f64>::new();
     for event in run.events {
         match &event.kind {
             EventKind::Fact(fact) if fact.what == "maelstrom-init" => drop(counted.remove(&fact.node)),

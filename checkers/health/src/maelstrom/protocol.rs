@@ -44,7 +44,8 @@ impl Checker for Protocol {
         let describe =
             |fact: &Fact| format!("{}: {}", fact.node, fact.value.as_text().map_or("", |text| text.as_str()));
         let uninitialized = |kind| setup_failures(run, kind).map(describe).collect::<Vec<_>>();
-        let (mut violations, overdue) = (uninitialized("setup-violation"), uninitialized("setup-overdue"));
+        let mut violations = uninitialized("setup-violation");
+        let overdue = uninitialized("setup-overdue");
         let uninitialized = violations.len() + overdue.len();
         violations.extend(facts(run.events, "protocol-violation").map(describe));
         let bad_lines = violations.len();

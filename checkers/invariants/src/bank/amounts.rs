@@ -54,8 +54,10 @@ impl Unit {
 
     /// A count of this unit as a decimal number.
     pub(super) fn show(self, units: i128) -> String {
-        let (one, width) = (10u128.pow(self.places), self.places as usize);
-        let (sign, size) = (if units < 0 { "-" } else { "" }, units.unsigned_abs());
+        let one = 10u128.pow(self.places);
+        let width = self.places as usize;
+        let sign = if units < 0 { "-" } else { "" };
+        let size = units.unsigned_abs();
         if width == 0 { units.to_string() } else { format!("{sign}{}.{:0width$}", size / one, size % one) }
     }
 }

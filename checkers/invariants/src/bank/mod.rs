@@ -66,7 +66,8 @@ fn bounds(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupporte
     let unit = unit(history, settings);
     let mut findings = Findings::default();
     let incomplete = nil_balances::check(history, &mut findings);
-    let (mut reads, mut transfers) = (0, 0);
+    let mut reads = 0;
+    let mut transfers = 0;
     for (key, operations) in by_key(history) {
         let mut accounts: BTreeMap<&Value, Account> = BTreeMap::new();
         for at in operations {
@@ -139,10 +140,12 @@ fn check_account(
     findings: &mut Findings,
 ) {
     // The narrowest bounds so far, each with the read that it is from.
-    let (mut lower, mut upper) = ((initial.unwrap_or(i128::MIN), None), (initial.unwrap_or(i128::MAX), None));
+    let mut lower = (initial.unwrap_or(i128::MIN), None);
+    let mut upper = (initial.unwrap_or(i128::MAX), None);
     for (at, balance) in shown {
         let (low, high) = moved.bounds(&history.operations[*at]);
-        let (from, to) = (balance - high, balance - low);
+        let from = balance - high;
+        let to = balance - low;
         let other = match () {
             () if from > upper.0 => upper.1,
             () if to < lower.0 => lower.1,
@@ -254,7 +257,8 @@ fn check_key(
     let totals: Vec<i128> = reads.iter().map(|(_, balances)| total(balances)).collect();
     let accounts: Vec<BTreeSet<&Value>> = reads.iter().map(|(_, balances)| balances.keys().collect()).collect();
     let (Some(expected), Some(known)) = (most_common(&totals), most_common(&accounts)) else { return };
-    let (common_total, key_suffix) = (totals[expected], of_key(key));
+    let common_total = totals[expected];
+    let key_suffix = of_key(key);
     let right = given.as_ref().map_or(common_total, |(total, _)| *total);
     let right_accounts: BTreeSet<&Value> = match &given {
         // Use the history's spelling of each account name.
@@ -289,8 +293,9 @@ fn check_key(
                 vec![*at],
             );
         } else if totals[number] != right {
-            let (sum, right, majority) =
-                (unit.show(totals[number]), unit.show(right), describe_majority(history, reads, expected));
+            let sum = unit.show(totals[number]);
+            let right = unit.show(right);
+            let majority = describe_majority(history, reads, expected);
             let message = format!("The total{key_suffix} is {sum} in {description}, but {right} in {majority}.");
             findings.add_violation(AnomalyKind::named("wrong_total"), message, vec![*at, reads[expected].0]);
         }

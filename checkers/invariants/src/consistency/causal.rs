@@ -112,7 +112,8 @@ fn report_stale_read(order: &Order<'_, '_>, read: usize, between: usize, finding
         follow(source, between);
     }
     follow(between, read);
-    let (key, description) = (of_key(versions.keys[access.key]), versions.describe(read));
+    let key = of_key(versions.keys[access.key]);
+    let description = versions.describe(read);
     let message = match access.source {
         Some(_) => format!("A read{key} returned a value that was overwritten in its causal past: {description}."),
         None => format!("A read{key} returned the initial state despite a write in its causal past: {description}."),

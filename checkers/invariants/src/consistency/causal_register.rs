@@ -29,7 +29,8 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             location: "the initial state".into(),
             reason: "the value is not an integer".into(),
         })?;
-        let (mut current, mut last) = (initial, None);
+        let mut current = initial;
+        let mut last = None;
         for at in operations {
             let operation = &history.operations[at];
             let is_read = match &operation.op.f {

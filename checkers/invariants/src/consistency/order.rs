@@ -50,7 +50,8 @@ impl<'v, 'h> Order<'v, 'h> {
 
     /// Builds the order from session order and reads-from, without computing clocks.
     pub(super) fn new(versions: &'v RegisterHistory<'h>, deadline: Deadline) -> Order<'v, 'h> {
-        let (n, width) = (versions.accesses.len(), versions.sessions.len());
+        let n = versions.accesses.len();
+        let width = versions.sessions.len();
         Order {
             versions,
             added: vec![Vec::new(); n],
@@ -196,7 +197,8 @@ impl<'v, 'h> Order<'v, 'h> {
     /// Explains a path, one line per edge, including the premises of inferred edges. `closed` marks a cycle. Also
     /// returns the operations mentioned.
     pub(super) fn explain(&self, path: Vec<usize>, closed: bool) -> (Vec<String>, Vec<usize>) {
-        let (mut lines, mut core) = (Vec::new(), BTreeSet::new());
+        let mut lines = Vec::new();
+        let mut core = BTreeSet::new();
         let mut explained = HashSet::new();
         let mut open = VecDeque::from([(path, closed)]);
         while let Some((path, closed)) = open.pop_front() {
@@ -213,8 +215,10 @@ impl<'v, 'h> Order<'v, 'h> {
                 if !explained.insert((from, to)) {
                     continue;
                 }
-                let (first, second) = (self.versions.describe(from), self.versions.describe(to));
-                let (before, after) = (&self.versions.accesses[from], &self.versions.accesses[to]);
+                let first = self.versions.describe(from);
+                let second = self.versions.describe(to);
+                let before = &self.versions.accesses[from];
+                let after = &self.versions.accesses[to];
                 let added = self.added[from].iter().find(|added| added.to == to);
                 let line = match added {
                     _ if after.source == Some(from) => format!("{first} was read by {second}"),

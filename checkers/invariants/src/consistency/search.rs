@@ -36,14 +36,16 @@ struct OrderSearchState<'o, 'v, 'h> {
 impl<'o, 'v, 'h> OrderSearchState<'o, 'v, 'h> {
     fn new(order: &'o Order<'v, 'h>) -> OrderSearchState<'o, 'v, 'h> {
         let versions = order.versions;
-        let (mut unread, mut unread_initial) = (vec![0; versions.accesses.len()], vec![0; versions.keys.len()]);
+        let mut unread = vec![0; versions.accesses.len()];
+        let mut unread_initial = vec![0; versions.keys.len()];
         for access in versions.accesses.iter().filter(|access| access.read.is_some()) {
             match access.source {
                 Some(source) => unread[source] += 1,
                 None => unread_initial[access.key] += 1,
             }
         }
-        let (placed, last_write) = (vec![0; versions.sessions.len()], vec![None; versions.keys.len()]);
+        let placed = vec![0; versions.sessions.len()];
+        let last_write = vec![None; versions.keys.len()];
         OrderSearchState { order, placed, last_write, unread, unread_initial, trail: Vec::new() }
     }
 
@@ -129,7 +131,8 @@ pub(super) fn order(order: &Order<'_, '_>, deadline: Deadline, memory: usize) ->
     let mut dead = HashSet::new();
     // Choice points, as (prefix length, next session to try).
     let mut choices: Vec<(usize, usize)> = Vec::new();
-    let (mut steps, mut best) = (0u64, 0);
+    let mut steps = 0u64;
+    let mut best = 0;
     state.read_all();
     choices.push((state.trail.len(), 0));
     while let Some((placed, first)) = choices.pop() {

@@ -135,7 +135,8 @@ fn edges(
     for session in &versions.sessions {
         // Track the last write, the last read with its version, and the latest reads of the last two distinct
         // non-initial versions.
-        let (mut wrote, mut read): (Option<usize>, Option<(usize, Version)>) = (None, None);
+        let mut wrote: Option<usize> = None;
+        let mut read: Option<(usize, Version)> = None;
         let mut seen: [Option<(usize, Version)>; 2] = [None; 2];
         for &at in session {
             let access = &versions.accesses[at];
@@ -216,9 +217,11 @@ fn cycle(
 fn components(versions: usize, edges: &[VersionEdge], after: &HashMap<Version, Vec<usize>>) -> Vec<usize> {
     const NONE: usize = usize::MAX;
     let next = |version: Version, n: usize| after.get(&version).and_then(|edges| edges.get(n)).copied();
-    let (mut number, mut low) = (vec![NONE; versions], vec![NONE; versions]);
+    let mut number = vec![NONE; versions];
+    let mut low = vec![NONE; versions];
     let mut component = vec![NONE; versions];
-    let (mut open, mut count) = (Vec::new(), 0);
+    let mut open = Vec::new();
+    let mut count = 0;
     for root in 0..versions {
         if number[root] != NONE {
             continue;

@@ -106,10 +106,12 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
 fn report_future_reads(versions: &RegisterHistory<'_>, findings: &mut Findings) {
     for (at, access) in versions.accesses.iter().enumerate() {
         let Some(source) = access.source else { continue };
-        let (read, write) = (op(versions, at), op(versions, source));
+        let read = op(versions, at);
+        let write = op(versions, source);
         if end(read) < write.invoked.index {
-            let (key, description, wrote) =
-                (of_key(versions.keys[access.key]), versions.describe(at), versions.describe(source));
+            let key = of_key(versions.keys[access.key]);
+            let description = versions.describe(at);
+            let wrote = versions.describe(source);
             let core = vec![access.operation, versions.operation(source)];
             findings.add_violation(
                 AnomalyKind::Unexpected,

@@ -75,7 +75,8 @@ impl<'h> RegisterHistory<'h> {
                     NIL => NON_INITIAL_NIL,
                     value => value,
                 };
-                let (read, write) = (read.map(version), write.map(version));
+                let read = read.map(version);
+                let write = write.map(version);
                 if write == Some(NIL) {
                     let reason = "it writes the initial value, so a read of that value is ambiguous";
                     return Err(UnsupportedInput::new(operation, reason));
@@ -141,7 +142,9 @@ impl<'h> RegisterHistory<'h> {
             let position = versions.sessions[session].len();
             placed[at] = Some(versions.accesses.len());
             versions.sessions[session].push(versions.accesses.len());
-            let (operation, key, write) = (draft.operation, draft.key, draft.write);
+            let operation = draft.operation;
+            let key = draft.key;
+            let write = draft.write;
             versions.accesses.push(RegisterAccess { operation, session, position, key, read, write, source: None });
         }
         for access in &mut versions.accesses {

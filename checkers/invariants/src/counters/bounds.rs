@@ -46,7 +46,8 @@ impl Additions {
     /// The lowest and highest values that a read may return.
     pub(crate) fn bounds(&self, read: &Operation) -> (i128, i128) {
         let Additions([sure_up, sure_down, maybe_up, maybe_down]) = self;
-        let (from, to) = (read.invoked.index, end(read));
+        let from = read.invoked.index;
+        let to = end(read);
         (sure_up.before(from) + maybe_down.before(to), maybe_up.before(to) + sure_down.before(from))
     }
 }
@@ -76,7 +77,8 @@ impl Sums {
 
 fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let (mut reads, mut adds) = (0, 0);
+    let mut reads = 0;
+    let mut adds = 0;
     if settings.initial == Initial::Any {
         let reason = "the bounds of a counter require a known initial value".to_string();
         return Err(UnsupportedInput { location: "the initial state".into(), reason });
@@ -129,7 +131,8 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
         for (at, count) in read {
             let operation = &history.operations[at];
             let (low, high) = additions.bounds(operation);
-            let (low, high) = (low + initial, high + initial);
+            let low = low + initial;
+            let high = high + initial;
             if i128::from(count) < low || i128::from(count) > high {
                 let which = if i128::from(count) < low { "too low" } else { "too high" };
                 let kind = AnomalyKind::Named(which.replace(' ', "_").into());

@@ -84,7 +84,8 @@ impl Counter<'_> {
             let ranges: Vec<String> = ranges.into_iter().map(range).collect();
             return format!("the adds sum to {}", text::list(&ranges, 5).replace(" and ", " or "));
         }
-        let (difference, (low, high)) = (i128::from(read.count) - self.sum, amounts.bounds());
+        let difference = i128::from(read.count) - self.sum;
+        let (low, high) = amounts.bounds();
         if !(low..=high).contains(&difference) {
             return format!("the adds sum to between {} and {}", self.sum + low, self.sum + high);
         }
@@ -147,7 +148,9 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             location: "the initial state".into(),
             reason: "the value is not an integer".into(),
         })?;
-        let (mut sum, mut indeterminate, mut last_add) = (i128::from(first), Vec::new(), None);
+        let mut sum = i128::from(first);
+        let mut indeterminate = Vec::new();
+        let mut last_add = None;
         let mut reads: Vec<(usize, i64)> = Vec::new();
         for at in operations {
             let operation = &history.operations[at];

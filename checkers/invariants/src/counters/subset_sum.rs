@@ -54,7 +54,8 @@ pub(super) struct Amounts {
 
 impl Amounts {
     pub(super) fn new(amounts: &[i128]) -> Amounts {
-        let (mut lowest, mut copies) = (0, BTreeMap::<u128, usize>::new());
+        let mut lowest = 0;
+        let mut copies = BTreeMap::<u128, usize>::new();
         for amount in amounts.iter().copied().filter(|amount| *amount != 0) {
             // Leaving out a negative amount is the same as counting it and adding its magnitude.
             lowest += amount.min(0);
@@ -87,7 +88,8 @@ impl Amounts {
     /// Whether a subset has this sum, or `None` if the effort does not suffice.
     pub(super) fn has_sum(&self, sum: i128, effort: Effort) -> Option<bool> {
         let Ok(mut target) = u128::try_from(sum - self.lowest) else { return Some(false) };
-        let (mut items, mut total) = (&self.items[..], self.items.iter().sum::<u128>());
+        let mut items = &self.items[..];
+        let mut total = self.items.iter().sum::<u128>();
         loop {
             let Some(complement) = total.checked_sub(target) else { return Some(false) };
             // A subset has the sum if and only if the other items have the complement.
@@ -127,7 +129,8 @@ fn search_bit_set(items: &[u128], target: usize, deadline: Deadline) -> Option<b
         if deadline.passed() {
             return None;
         }
-        let (words, bits) = ((item / 64) as usize, (item % 64) as u32);
+        let words = (item / 64) as usize;
+        let bits = (item % 64) as u32;
         // Descending, so that no sum uses the item twice.
         for from in (0..sums.len() - words).rev() {
             let carry = if from > 0 && bits > 0 { sums[from - 1] >> (64 - bits) } else { 0 };

@@ -47,7 +47,8 @@ pub(super) fn check(history: &Run<'_>, steps: &[KafkaOperation<'_>], logs: &Logs
 
 /// Some cycle of a graph, by depth-first search without recursion.
 fn find_cycle(edges: &[Vec<usize>]) -> Option<Vec<usize>> {
-    let (mut followed, mut on_path) = (vec![0; edges.len()], vec![false; edges.len()]);
+    let mut followed = vec![0; edges.len()];
+    let mut on_path = vec![false; edges.len()];
     let mut path = Vec::new();
     for root in 0..edges.len() {
         path.push(root);

@@ -88,14 +88,16 @@ impl<'h> Logs<'h> {
         let (held, by) = *self.by_key.entry(key).or_default().by_offset.entry(offset).or_insert((value, at));
         if held != value {
             anomalies.invalid("inconsistent-offsets", &[by, at], || {
-                let (first, second) = (self.describe(by), self.describe(at));
+                let first = self.describe(by);
+                let second = self.describe(at);
                 format!("Offset {offset} of {key} holds {held} and {value}: {first} and {second}.")
             });
         }
         let (earlier, by) = *self.record_mut(message).offset.get_or_insert((offset, at));
         if earlier != offset {
             anomalies.invalid("duplicate", &[by, at], || {
-                let (first, second) = (self.describe(by), self.describe(at));
+                let first = self.describe(by);
+                let second = self.describe(at);
                 format!("{value} of {key} is at offsets {earlier} and {offset}: {first} and {second}.")
             });
         }
@@ -165,7 +167,8 @@ impl<'h> Logs<'h> {
                     && offset <= highest
                 {
                     anomalies.invalid("lost-write", &[sender, poller], || {
-                        let (send, poll) = (self.describe(sender), self.describe(poller));
+                        let send = self.describe(sender);
+                        let poll = self.describe(poller);
                         format!(
                             "Message {value} in log {key} was lost: no poll returned it, although polls reached \
                              offset {highest}: {send}; {poll}."

@@ -45,7 +45,8 @@ impl Jump<'_> {
     fn report(&self, history: &Run<'_>, verb: &str, severity: Severity, name: &'static str, into: &mut Anomalies) {
         let Jump { key, from, to, skipped } = self;
         into.add(severity, name, &[from.operation, to.operation], || {
-            let (first, second) = (&history.operations[from.operation], &history.operations[to.operation]);
+            let first = &history.operations[from.operation];
+            let second = &history.operations[to.operation];
             let skipped = skipped.map_or(String::new(), |offset| format!(", skipping {offset}"));
             let shown = if self.is_internal() {
                 describe_op(first)
@@ -53,7 +54,9 @@ impl Jump<'_> {
                 format!("{} and {}", describe_op(first), describe_op(second))
             };
             let rebalance = if severity == Severity::Unknown { " A rebalance may explain that." } else { "" };
-            let (process, from, to) = (first.process.0, from.offset, to.offset);
+            let process = first.process.0;
+            let from = from.offset;
+            let to = to.offset;
             format!("Process {process} {verb} {key} at offset {from} and then {to}{skipped}: {shown}.{rebalance}")
         });
     }
@@ -66,7 +69,8 @@ fn jumps<'h>(
     messages: impl Iterator<Item = (&'h Message<'h>, Option<i64>)>,
     before: &Positions<'h>,
 ) -> (Vec<Jump<'h>>, Positions<'h>) {
-    let (mut jumps, mut reached) = (Vec::new(), Positions::new());
+    let mut jumps = Vec::new();
+    let mut reached = Positions::new();
     for (&Message { key, micro_op, .. }, offset) in messages {
         let Some(offset) = offset else { continue };
         let to = Position { offset, operation: at, micro_op };

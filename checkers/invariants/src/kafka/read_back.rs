@@ -78,7 +78,9 @@ impl Checker for KafkaReadBack {
                 }
             }
         }
-        let (mut acknowledged, mut unexamined, mut lost) = (0, 0, Vec::new());
+        let mut acknowledged = 0;
+        let mut unexamined = 0;
+        let mut lost = Vec::new();
         for (at, (key, offset, message)) in run.confirmed().filter_map(|(at, send)| Some((at, sent(send)?))) {
             acknowledged += 1;
             if polled.contains(&(key, message)) {

@@ -39,7 +39,8 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedIn
         let mut latest: Option<(u64, usize)> = None;
         let mut bypasses = Vec::new();
         for (before, (_, invoked, at)) in grants.iter().enumerate() {
-            let (from, to) = (op_at(*at).invoked.time_ns, op_at(*at).completed.and_then(|moment| moment.time_ns));
+            let from = op_at(*at).invoked.time_ns;
+            let to = op_at(*at).completed.and_then(|moment| moment.time_ns);
             waits.extend(nanos(from, to));
             let rank = invocations.partition_point(|rank| rank < invoked);
             let times = before - given.before(rank);
@@ -54,7 +55,8 @@ fn mutex_fair(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedIn
         bypasses.sort_by_key(|(n, at, _)| (std::cmp::Reverse(*n), *at));
         for (n, at, by) in bypasses {
             let lines = vec![format!("for example by {}", describe_op(op_at(by)))];
-            let (times, description) = (text::count(n, "time"), describe_op(op_at(at)));
+            let times = text::count(n, "time");
+            let description = describe_op(op_at(at));
             findings.add_explained_violation(
                 AnomalyKind::named("bypassed"),
                 format!("A request{} was bypassed {times}: {description}.", of_key(key)),

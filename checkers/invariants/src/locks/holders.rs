@@ -96,7 +96,8 @@ pub(super) fn holdings(
             (_, Outcome::Fail) => {}
             (true, Outcome::Ok) => {
                 held.entry(process).or_default().push(holdings.len());
-                let (permits, exclusive) = (permits(operation), exclusive(operation) != Some(false));
+                let permits = permits(operation);
+                let exclusive = exclusive(operation) != Some(false);
                 let from = end(operation);
                 holdings.push(HoldInterval {
                     acquire: at,
@@ -197,7 +198,8 @@ fn conflicts(holdings: &[HoldInterval]) -> Vec<(usize, usize)> {
     // process → its current holds
     type Held = BTreeMap<u64, BTreeSet<usize>>;
     let mut found = Vec::new();
-    let (mut any, mut exclusive) = (Held::new(), Held::new());
+    let mut any = Held::new();
+    let mut exclusive = Held::new();
     for (_, begins, number) in endpoints(holdings) {
         let own = &holdings[number];
         let both = [Some(&mut any), own.exclusive.then_some(&mut exclusive)];
@@ -231,7 +233,8 @@ pub(super) fn report_conflicts(
     let found = conflicts(holdings);
     for (a, b) in &found {
         let (lines, core) = holders(history, holdings, [*a, *b].into_iter());
-        let (p, q) = (holdings[*a].process, holdings[*b].process);
+        let p = holdings[*a].process;
+        let q = holdings[*b].process;
         let message = format!(
             "Processes {p} and {q} held the lock{} at the same time, at least one of them exclusively.",
             of_key(key)

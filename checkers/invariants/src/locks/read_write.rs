@@ -15,7 +15,8 @@ pub(crate) const RW_LOCK: InvariantChecker = InvariantChecker {
 
 fn rw_lock(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let (mut reads, mut writes) = (0, 0);
+    let mut reads = 0;
+    let mut writes = 0;
     for (key, operations) in by_key(history) {
         let (holdings, unmatched) = holdings(history, &operations, false)?;
         report_unmatched(history, key, &unmatched, &mut findings);
@@ -28,7 +29,8 @@ fn rw_lock(history: &Run<'_>, _: &Settings) -> Result<Findings, UnsupportedInput
     }
     findings.metric("shared_grants", reads);
     findings.metric("exclusive_grants", writes);
-    let (shared, exclusive) = (text::count(reads, "shared grant"), text::count(writes, "exclusive grant"));
+    let shared = text::count(reads, "shared grant");
+    let exclusive = text::count(writes, "exclusive grant");
     findings.valid_summary = format!("{shared} and {exclusive}, with no conflict.");
     Ok(findings)
 }

@@ -52,13 +52,15 @@ impl Checker for Semaphore {
 
 fn semaphore(history: &Run<'_>, settings: &Settings) -> Result<Findings, UnsupportedInput> {
     let mut findings = Findings::default();
-    let (mut granted, mut peak) = (0, 0);
+    let mut granted = 0;
+    let mut peak = 0;
     for (key, operations) in by_key(history) {
         let (holdings, unmatched) = holdings(history, &operations, true)?;
         report_unmatched(history, key, &unmatched, &mut findings);
         granted += holdings.iter().map(|holding| holding.acquire).collect::<BTreeSet<_>>().len();
         let mut holding: BTreeSet<usize> = BTreeSet::new();
-        let (mut sum, mut worst) = (0u128, 0);
+        let mut sum = 0u128;
+        let mut worst = 0;
         for (_, begins, number) in endpoints(&holdings) {
             if !begins {
                 holding.remove(&number);

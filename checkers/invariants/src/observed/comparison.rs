@@ -85,7 +85,9 @@ pub(super) fn holds<'a>(records: &[&'a Record<'a>], comparison: &'a Comparison, 
         // The later records may still show that the values are not in this notation.
         if !accepted.contains(&order) && scan.violation.is_none() {
             let names: Vec<_> = [left, right].into_iter().filter(|one| one.is_name).map(|one| &one.text).collect();
-            let (node, time, values) = (record.node, record.time, record.show(&names));
+            let node = record.node;
+            let time = record.time;
+            let values = record.show(&names);
             let summary = format!("`{} {operator} {}` is false on {node} at {time}: {values}", left.text, right.text);
             scan.violation = Some(Violation { summary, earlier: None, record });
         }

@@ -32,7 +32,8 @@ pub(super) fn gaps(
     let removed = non_members(run.events);
     let (gone, running): (Vec<_>, Vec<_>) =
         all.nodes.values().partition(|node| removed.contains(node.name) || stays_down(run, node));
-    let (names, values) = (rule.names(), text::list(&rule.names(), usize::MAX));
+    let names = rule.names();
+    let values = text::list(&rule.names(), usize::MAX);
 
     for entry in all.entries.iter().filter(|entry| rule.fits(&entry.values)) {
         let name = &entry.name;

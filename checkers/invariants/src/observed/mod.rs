@@ -77,7 +77,8 @@ impl Checker for Invariant {
             (!clauses.is_empty()).then(|| format!("The invariant {name} {predicate}: {}.", clauses.join("; ")))
         };
         let Gaps { unanswered, missing, excused } = gaps;
-        let (unanswered, missing) = (sentence("lacks evidence", unanswered), sentence("lacks input", missing));
+        let unanswered = sentence("lacks evidence", unanswered);
+        let missing = sentence("lacks input", missing);
         // The first shortfall becomes the summary.
         examination.explanation.extend(missing.clone().filter(|_| unanswered.is_some()));
         sentence("is checked only in part", excused).into_iter().for_each(|caveat| examination.caveats.push(caveat));
@@ -90,7 +91,8 @@ impl Checker for Invariant {
 impl Invariant {
     /// Applies the rule. Only a rule that holds has gaps.
     fn check_rule(&self, run: &Run<'_>, rule: &Rule) -> (Report, Gaps) {
-        let (all, names) = (Records::read(run), rule.names());
+        let all = Records::read(run);
+        let names = rule.names();
         let records: Vec<_> = all.records.iter().filter(|record| record.has(&names) && rule.selects(record)).collect();
         let scan = |notation| match &rule.condition {
             Condition::NeverDecreases(monotonic) => monotonic::scan(run, &records, monotonic, notation),

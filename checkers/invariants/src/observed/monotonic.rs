@@ -41,8 +41,10 @@ type Conflict<'p, 'a> = (&'p Point<'a>, &'p Point<'a>);
 
 /// Finds the first decrease.
 pub(super) fn scan<'a>(run: &Run<'_>, records: &[&'a Record<'a>], rule: &'a Monotonic, notation: Notation) -> Scan<'a> {
-    let (mut scan, is_term) = (Scan::default(), rule.value == TERM);
-    let (mut sequences, mut witnesses) = (BTreeMap::<_, Vec<_>>::new(), Witnesses::new());
+    let mut scan = Scan::default();
+    let is_term = rule.value == TERM;
+    let mut sequences = BTreeMap::<_, Vec<_>>::new();
+    let mut witnesses = Witnesses::new();
     for &record in records {
         let Some(value) = scan.number(record, &rule.value, notation) else { continue };
         if is_term {
@@ -62,7 +64,8 @@ pub(super) fn scan<'a>(run: &Run<'_>, records: &[&'a Record<'a>], rule: &'a Mono
         });
     }
     let search = Search { run, is_term, per_node: rule.per_node, witnesses };
-    let (mut conflicts, mut doubts) = (Vec::new(), Vec::new());
+    let mut conflicts = Vec::new();
+    let mut doubts = Vec::new();
     for sequence in sequences.values() {
         conflicts.extend(search.first_conflict(sequence, &mut scan, &mut doubts));
     }
@@ -72,7 +75,9 @@ pub(super) fn scan<'a>(run: &Run<'_>, records: &[&'a Record<'a>], rule: &'a Mono
 }
 
 fn describe<'a>(rule: &Monotonic, (earlier, later): Conflict<'_, 'a>) -> Violation<'a> {
-    let (is_reused, earlier, record) = (earlier.value == later.value, earlier.record, later.record);
+    let is_reused = earlier.value == later.value;
+    let earlier = earlier.record;
+    let record = later.record;
     let [from, to] = [earlier, record].map(|one| format!("{} at {}", one.show(&[&rule.value]), one.time));
     let subject = if rule.by.is_empty() { String::new() } else { format!("for {}, ", record.show(&rule.by)) };
     let restart = if earlier.incarnation.number == record.incarnation.number { "" } else { ", after a restart" };
@@ -185,7 +190,8 @@ impl<'a> Search<'_, 'a> {
         acts.or_else(|| {
             let durable = past.durable?;
             let (low, rest) = points.split_at(points.iter().take_while(|point| point.value < durable.floor).count());
-            let (first, last) = (low.first()?.record, low.last()?);
+            let first = low.first()?.record;
+            let last = low.last()?;
             let until = rest.first().map_or(first.incarnation.ended, |caught_up| caught_up.record.time);
             let since = first.time.max(first.incarnation.ready?);
             (last_settled(self.run, first.node, until)? >= since).then_some((durable, last))

@@ -187,8 +187,10 @@ pub(super) struct Node<'r> {
 
 impl<'r> Records<'r> {
     pub(super) fn read(run: &'r Run<'_>) -> Records<'r> {
-        let (mut records, mut dropped) = (Vec::new(), Vec::new());
-        let (mut shards, mut nodes) = (BTreeMap::new(), BTreeMap::new());
+        let mut records = Vec::new();
+        let mut dropped = Vec::new();
+        let mut shards = BTreeMap::new();
+        let mut nodes = BTreeMap::new();
         let mut entries = Vec::new();
         for event in run.events {
             let (EventKind::Fact(Fact { node, what, value }), time) = (&event.kind, event.time) else { continue };
@@ -221,7 +223,9 @@ impl<'r> Records<'r> {
             let Some(values) = value.get("values") else { continue };
             let field = |name| value.get(name).and_then(Value::as_text).map_or("", SmolStr::as_str);
             let leads = value.get("leads").map(|leads| *leads == Value::Bool(true));
-            let (source, text, incarnation) = (field("source"), field("text"), *incarnation);
+            let source = field("source");
+            let text = field("text");
+            let incarnation = *incarnation;
             let entry = Some(field("entry")).filter(|entry| !entry.is_empty()).unwrap_or(source);
             let numbers = value.get("numbers").and_then(Value::as_sequence).unwrap_or_default();
             let record = Record { node, shard, incarnation, time, source, entry, leads, values, numbers, text };

@@ -34,7 +34,8 @@ pub(super) fn loses_data(run: &Run<'_>, before: &Record<'_>, after: &Record<'_>)
         own_faults(run, after.node)
             .any(|fault| kinds.contains(&fault.kind.as_str()) && fault.overlaps(from, after.time))
     };
-    let (since_exit, ever) = (before.incarnation.ended, Time(0));
+    let since_exit = before.incarnation.ended;
+    let ever = Time(0);
     before.incarnation.number != after.incarnation.number
         && (hit(&DATA_LOSS, since_exit)
             || hit(&DISK_DAMAGE, ever)

@@ -125,7 +125,9 @@ fn check_key<'h>(
     }
     // The last operation that found the queue empty, and the number of indeterminate removals.
     let mut found_empty: Option<usize> = None;
-    let (mut indeterminate, mut indeterminate_drain, mut dequeued) = (0, false, 0);
+    let mut indeterminate = 0;
+    let mut indeterminate_drain = false;
+    let mut dequeued = 0;
     for number in operations {
         let operation = at(*number);
         match (canonical(&operation.op.f), operation.outcome) {
@@ -159,7 +161,10 @@ fn check_key<'h>(
         }
     }
     let empty_at = found_empty.map_or(0, |number| at(number).invoked.index);
-    let (mut unexpected, mut duplicated, mut lost, mut left) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    let mut unexpected = Vec::new();
+    let mut duplicated = Vec::new();
+    let mut lost = Vec::new();
+    let mut left = 0;
     let mut recovered = 0;
     for (value, element) in &elements {
         let first_out = element.removals.iter().map(|out| end(at(*out))).min();
@@ -237,8 +242,9 @@ fn check_key<'h>(
     }
     for element in elements.values() {
         // Jepsen counts failed enqueues as attempts that may have taken effect.
-        let (attempts, acknowledged, out) =
-            (element.attempted.len() + element.failed, element.acknowledged.len(), element.removals.len());
+        let attempts = element.attempted.len() + element.failed;
+        let acknowledged = element.acknowledged.len();
+        let out = element.removals.len();
         let ok = out.min(attempts);
         let counts = [
             attempts,
@@ -286,7 +292,8 @@ fn overtaken(history: &Run<'_>, elements: &BTreeMap<&Value, QueueElement>) -> us
     let mut once: Vec<(u64, u64, u64, u64)> = Vec::new();
     for element in elements.values() {
         if let ([add], [out]) = (&element.attempted[..], &element.removals[..]) {
-            let (add, out) = (&history.operations[*add], &history.operations[*out]);
+            let add = &history.operations[*add];
+            let out = &history.operations[*out];
             if *canonical(&out.op.f) == Function::Dequeue {
                 once.push((add.invoked.index, end(add), out.invoked.index, end(out)));
             }

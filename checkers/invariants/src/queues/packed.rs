@@ -49,7 +49,8 @@ pub fn examine_packed(name: &str, history: &CompactHistory, settings: &Settings)
         return None;
     }
     let rows = table.rows();
-    let (mut index, mut elements) = (ItemIndex::new(rows.len()), Vec::<Element>::new());
+    let mut index = ItemIndex::new(rows.len());
+    let mut elements = Vec::<Element>::new();
     for (at, row) in (0..).zip(rows).filter(|(_, row)| row.value != NIL) {
         let slot = index.slot(row.value.into());
         if *slot == NONE {

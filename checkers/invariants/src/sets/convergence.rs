@@ -83,7 +83,8 @@ impl Checker for Set {
 
         let mut lost = Vec::new();
         let mut stale: BTreeMap<&Host, Vec<&Value>> = BTreeMap::new();
-        let (mut recovered, mut never_read) = (0, 0);
+        let mut recovered = 0;
+        let mut never_read = 0;
         for (element, add) in &added {
             let present = finals.values().any(|read| read.elements.contains(element));
             match add.acknowledged {
@@ -242,7 +243,8 @@ impl ReplicaFindings<'_, '_> {
             let mut seen = BTreeSet::new();
             repeated.extend(listed.into_iter().flatten().filter(|element| !seen.insert(*element)));
         }
-        let (first, count) = (repeated.first()?, text::count(repeated.len(), "element"));
+        let first = repeated.first()?;
+        let count = text::count(repeated.len(), "element");
         Some(format!(
             "The final reads list {count} more than once, such as {first}. A set allows duplicates; the job-queue workload \
              checks them."

@@ -101,7 +101,9 @@ fn stable_latencies(nanos: &[u64], findings: &mut Findings) -> Option<String> {
     let mut sorted = nanos.to_vec();
     sorted.sort_unstable();
     let quantile = |percent: usize| Some(*sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1)? as f64 / 1e6);
-    let (median, p95, max) = (quantile(50)?, quantile(95)?, quantile(100)?);
+    let median = quantile(50)?;
+    let p95 = quantile(95)?;
+    let max = quantile(100)?;
     findings.metrics.extend([("stable_min_ms", quantile(0)?), ("stable_p95_ms", p95)]);
     Some(format!(" Stable latency: median {median:.0} ms, p95 {p95:.0} ms, max {max:.0} ms."))
 }
@@ -220,7 +222,8 @@ fn check_key<'h>(
             format!("{value} was present according to {known}."),
             format!("It is missing from {read} and from all later reads."),
         ];
-        let (n, key_suffix) = (text::count(lost.len(), "element"), of_key(key));
+        let n = text::count(lost.len(), "element");
+        let key_suffix = of_key(key);
         let core = elements[*value].added.into_iter().chain(*by).chain([*absent]).collect();
         findings.add_explained_violation(Lost, format!("{n}{key_suffix} lost."), lines, core);
     }

@@ -25,7 +25,8 @@ pub fn doubt(run: &Run<'_>, size: usize, mut acknowledged: Vec<(Time, bool)>) ->
         return Some(format!("a final read has {sign}, which suggests further pages. {REMEDY}"));
     }
     acknowledged.sort_unstable();
-    let (first, last) = (acknowledged.iter().position(|one| one.1)?, acknowledged.iter().rposition(|one| one.1)?);
+    let first = acknowledged.iter().position(|one| one.1)?;
+    let last = acknowledged.iter().rposition(|one| one.1)?;
     let (last_missing, _) = *acknowledged.iter().rfind(|one| !one.1)?;
     let is_one_end = last < size + MAX_DISPLACEMENT || acknowledged.len() - first <= size + MAX_DISPLACEMENT;
     let outlasts_faults = run.faults.iter().all(|fault| fault.end.is_some_and(|end| end < last_missing));

@@ -28,7 +28,8 @@ pub(super) fn diverged(shard: &Shard<'_>, findings: &mut SplitBrainFindings) {
     let mut reported: Vec<(Time, &Host, u64)> =
         reported.iter().map(|(digest, (at, node))| (*at, *node, *digest)).collect();
     reported.sort();
-    let (first, second) = (reported[0], reported[1]);
+    let first = reported[0];
+    let second = reported[1];
     let summary = if first.1 == second.1 {
         format!("{} changed its committed log at or before index {index}.", first.1)
     } else {

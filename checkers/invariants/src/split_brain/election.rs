@@ -41,7 +41,8 @@ impl Elections {
         };
         let mut leading: BTreeMap<&Host, u64> = BTreeMap::new();
         // The last leader, and the start of the current leaderless period.
-        let (mut last_leader, mut leaderless_since): (Option<&Host>, Option<Time>) = (None, None);
+        let mut last_leader: Option<&Host> = None;
+        let mut leaderless_since: Option<Time> = None;
         for (at, node, term) in role_changes {
             match term {
                 Some(term) => drop(leading.insert(node, term)),

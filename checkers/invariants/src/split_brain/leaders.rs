@@ -167,7 +167,8 @@ fn deposed<'r>(acks: &[TermAck<'r>], candidates: impl Iterator<Item = TermAck<'r
     // node → its acknowledgement in the highest term so far
     let mut highest: BTreeMap<&Host, TermAck<'_>> = BTreeMap::new();
     let mut late: BTreeMap<(&Host, u64), DeposedLeader<'_>> = BTreeMap::new();
-    let (mut arrived, mut latest_term) = (acks.iter().peekable(), 0);
+    let mut arrived = acks.iter().peekable();
+    let mut latest_term = 0;
     for ack in candidates {
         while let Some(earlier) = arrived.next_if(|earlier| earlier.completed < ack.invoked) {
             latest_term = latest_term.max(earlier.term);
@@ -218,7 +219,8 @@ fn report_deposed(
         let hosts: Vec<&str> = hosts.into_iter().collect();
         if hosts.is_empty() { String::new() } else { format!(" for clients on {}", text::list(&hosts, 6)) }
     };
-    let (old, old_term) = (first.node, first.term);
+    let old = first.node;
+    let old_term = first.term;
     let summary = format!(
         "Two leaders: {old} (term {old_term}) and {by} (term {}) both acknowledged writes {}: \
          {old} acknowledged {}{}, and {by} acknowledged {}{}.",

@@ -35,10 +35,8 @@ pub(super) fn check(run: &RunView<'_>, findings: &mut SplitBrainFindings) -> usi
     findings.count("lost_acknowledged_writes", lost.len());
     let (Some(first), Some(last)) = (lost.first(), lost.last()) else { return compared };
     let all = run.operations().filter(|operation| acknowledged(*operation)).count();
-    let (from, to) = (
-        run.operation(first.write).completed_at().unwrap_or_default(),
-        run.operation(last.write).completed_at().unwrap_or_default(),
-    );
+    let from = run.operation(first.write).completed_at().unwrap_or_default();
+    let to = run.operation(last.write).completed_at().unwrap_or_default();
     // Group by acknowledging node and client host.
     let mut sides: BTreeMap<(String, String), usize> = BTreeMap::new();
     for lost in &lost {
@@ -70,7 +68,8 @@ pub(super) fn check(run: &RunView<'_>, findings: &mut SplitBrainFindings) -> usi
 }
 
 fn describe_loss(run: &RunView<'_>, lost: &LostWrite) -> String {
-    let (write, read) = (run.operation(lost.write), run.operation(lost.read));
+    let write = run.operation(lost.write);
+    let read = run.operation(lost.read);
     let by = write.node.map_or(String::new(), |node| format!(" by {node}"));
     let at = write.completed_at().unwrap_or_default();
     let instead = match read.result {
@@ -139,7 +138,8 @@ fn lost_registers<'r>(run: &RunView<'r>, finals: &[usize], compared: &mut usize)
         return Vec::new();
     }
     for (read, key, value) in reads {
-        let (shown, reads_began) = (BTreeMap::new(), run.span(read).invoked);
+        let shown = BTreeMap::new();
+        let reads_began = run.span(read).invoked;
         let new = Register { shown, reads_began, read, compared: 0, last_compared: None };
         let register = registers.entry(Some(key)).get_or_insert(new);
         register.shown.insert(value, Sources::None);
@@ -194,7 +194,8 @@ fn lost_elements(run: &RunView<'_>, finals: &[usize], compared: &mut usize) -> V
     };
     let present: BTreeSet<&Value> = finals.iter().filter_map(|at| elements(run.operation(*at))).flatten().collect();
     let added = |at: &usize| {
-        let (operation, span) = (run.operation(*at), run.span(*at));
+        let operation = run.operation(*at);
+        let span = run.span(*at);
         let before = span.completed.is_some_and(|completed| completed < earliest);
         *operation.op.f == Function::Add && operation.op.key.is_none() && acknowledged(operation) && before
     };

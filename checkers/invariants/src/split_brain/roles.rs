@@ -139,8 +139,10 @@ fn conflict(run: &RunView<'_>, tenures: &[Tenure<'_>], writes: &[Write]) -> Opti
 }
 
 fn describe(run: &RunView<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (String, Vec<String>) {
-    let (a, b) = (&tenures[writes[0].tenure], &tenures[writes[1].tenure]);
-    let (from, until) = (a.from.max(b.from), a.until.min(b.until));
+    let a = &tenures[writes[0].tenure];
+    let b = &tenures[writes[1].tenure];
+    let from = a.from.max(b.from);
+    let until = a.until.min(b.until);
     let summary = format!(
         "{} ({}) and {} ({}) both acknowledged writes as leader between {from} and {until}.",
         a.node,
@@ -150,7 +152,8 @@ fn describe(run: &RunView<'_>, tenures: &[Tenure<'_>], writes: [Write; 3]) -> (S
     );
     let line = |write: Write| {
         let operation = run.operation(write.operation);
-        let (node, at) = (tenures[write.tenure].node, operation.completed_at().unwrap_or_default());
+        let node = tenures[write.tenure].node;
+        let at = operation.completed_at().unwrap_or_default();
         format!("{node} acknowledged {} by {} at {at}.", operation.op, text::invoker(&operation.cloned()))
     };
     (summary, writes.map(line).into_iter().chain(text::faults(&run.without_operations(), from, until)).collect())
@@ -168,7 +171,8 @@ fn tenures<'r>(shard: &Shard<'r>) -> Vec<Tenure<'r>> {
             EventKind::Observation(report) if shard.contains(&report.node) => {
                 let Some(role) = &report.role else { continue };
                 current.insert(&report.node, (tenures.len(), event.time));
-                let (from, until) = (event.time, event.time);
+                let from = event.time;
+                let until = event.time;
                 tenures.push(Tenure { node: &report.node, role, leads: report.leads, from, until });
             }
             EventKind::Sample(sample) if sample.what == ROLE_POLLS => {

@@ -23,8 +23,11 @@ impl<'r> TermAck<'r> {
     /// The reply to an operation, if it names a node and a term.
     #[inline(always)]
     pub(super) fn new(run: &RunView<'r>, operation: usize) -> Option<TermAck<'r>> {
-        let (one, span) = (run.operation(operation), run.span(operation));
-        let (node, term, at) = (one.node?, one.term?, one.completed_at()?);
+        let one = run.operation(operation);
+        let span = run.span(operation);
+        let node = one.node?;
+        let term = one.term?;
+        let at = one.completed_at()?;
         Some(TermAck { operation, node, term, invoked: span.invoked, completed: span.completed?, at })
     }
 }
@@ -77,7 +80,8 @@ impl<'r> Terms<'r> {
 }
 
 fn services<'r>(shard: &Shard<'r>) -> Vec<((&'r Host, u64), Service<'r>)> {
-    let (mut services, mut indices) = (Vec::new(), BTreeMap::new());
+    let mut services = Vec::new();
+    let mut indices = BTreeMap::new();
     // For each node: the term of its latest reply, and the index of that service.
     let mut latest: Groups<'r, Host, Option<(u64, usize)>> = Groups::default();
     for at in 0..shard.run.operation_count() {

@@ -137,7 +137,8 @@ impl AccessPass<'_, '_> {
         for key in 0..history.keys {
             let LongestRead { from, length, reader } = self.longest[key as usize];
             // The last committed version, and the writer of any aborted version since.
-            let (mut last, mut aborted) = (NONE, NONE);
+            let mut last = NONE;
+            let mut aborted = NONE;
             for (position, version) in history.list(from, length).iter().copied().enumerate() {
                 if std::mem::replace(&mut self.positions[version as usize], position as u32) != NONE {
                     self.facts
@@ -231,7 +232,8 @@ impl AccessPass<'_, '_> {
                         continue;
                     }
                     StepOp::Write(version) => {
-                        let (earlier, later) = (self.positions[state.own as usize], self.positions[version as usize]);
+                        let earlier = self.positions[state.own as usize];
+                        let later = self.positions[version as usize];
                         // Unread versions follow all versions with a position.
                         if committed && later != NONE && earlier > later {
                             let first = self.longest[key as usize].reader;
@@ -317,7 +319,8 @@ impl AccessPass<'_, '_> {
         for pair in updates.windows(2) {
             let key = history.key_of[pair[0].0 as usize];
             if pair[0].1 == pair[1].1 && key == history.key_of[pair[1].0 as usize] {
-                let (first, second) = (self.facts.writer(pair[0].0), self.facts.writer(pair[1].0));
+                let first = self.facts.writer(pair[0].0);
+                let second = self.facts.writer(pair[1].0);
                 self.facts.record_anomaly(Phenomenon::LostUpdate, || AnomalyEvidence::Pair { first, second, key });
             }
         }
@@ -384,7 +387,8 @@ impl AccessPass<'_, '_> {
             // Two updates of one version were already reported.
             let reported = sorted.binary_search(&(next, read)).is_ok();
             if next != NONE && !reported && self.facts.writer(next) != self.facts.writer(version) {
-                let (first, second) = (self.facts.writer(next), self.facts.writer(version));
+                let first = self.facts.writer(next);
+                let second = self.facts.writer(version);
                 self.facts.record_anomaly(Phenomenon::LostUpdate, || AnomalyEvidence::Pair { first, second, key });
             }
         }

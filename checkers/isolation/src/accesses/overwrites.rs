@@ -27,16 +27,19 @@ pub(super) fn write_cycle(facts: &HistoryFacts<'_>, candidates: &[u32]) -> Optio
     }
     let edges: Vec<(u32, u32, DependencyKind)> =
         links.iter().map(|link| (link.from, link.to, DependencyKind::Write)).collect();
-    let (graph, mask) = (Graph::new(facts.history.len(), &edges), EdgeMask::from_kinds(&[DependencyKind::Write]));
+    let graph = Graph::new(facts.history.len(), &edges);
+    let mask = EdgeMask::from_kinds(&[DependencyKind::Write]);
     let components = Components::new(&graph, mask, None);
     if components.cycles == 0 {
         return None;
     }
-    let (starts, mut effort) = (components.cyclic_nodes(&graph, mask, None), MAX_EFFORT);
+    let starts = components.cyclic_nodes(&graph, mask, None);
+    let mut effort = MAX_EFFORT;
     let closes = |start: u32, node: u32| (start == node).then_some(CycleClosure::AtStart);
     let cycle = CycleSearch::new(&graph, mask, &starts, &mut effort).shortest(closes)?;
     let link = |at: usize| {
-        let (from, to) = (cycle[at].0, cycle[(at + 1) % cycle.len()].0);
+        let from = cycle[at].0;
+        let to = cycle[(at + 1) % cycle.len()].0;
         links[links.partition_point(|link| link.to < to)..].iter().find(|link| link.from == from).copied()
     };
     let evidence = AnomalyEvidence::Cycle((0..cycle.len()).map(link).collect::<Option<_>>()?);

@@ -243,7 +243,8 @@ fn check(
     deadline: Deadline,
 ) -> Report {
     let skipped = read.skipped().first().map(|first| {
-        let (count, first) = (text::count(read.skipped().len(), "operation"), &run.operations[*first]);
+        let count = text::count(read.skipped().len(), "operation");
+        let first = &run.operations[*first];
         format!("Skipped {count} without micro-operations, such as the {} at {}.", first.op.f, first.invoked.location())
     });
     let operation = |transaction: u32| Cow::Borrowed(&run.operations[transaction as usize]);

@@ -125,7 +125,8 @@ fn unconfirmed(report: Report, deadline: Deadline) -> Report {
 
 /// Has the independent verifier examine a decision. `Ok(false)` if it gave up on something that the verdict rests on.
 fn confirm(read: &Read<'_>, decision: &Decision, request: Levels, deadline: Deadline) -> Result<bool, String> {
-    let (history, found) = (&read.history, &decision.report);
+    let history = &read.history;
+    let found = &decision.report;
     let refuted = |subject: String| move |refuted: Refuted| format!("{subject}: {}", refuted.0);
     for level in request.iter().filter(|level| found.holds.contains(*level)) {
         if !history.verify_level(level, deadline.at()).map_err(refuted(level.to_string()))? && deadline.passed() {
@@ -154,7 +155,8 @@ fn explain(operation: &OperationLookup<'_>, read: &Read<'_>, decision: &Decision
     let others = (0..decision.report.anomalies.len()).filter(|at| !decision.violations.contains(at));
     let mut records = Vec::new();
     for (number, at) in decision.violations.iter().copied().chain(others).enumerate() {
-        let (anomaly, is_violation) = (&decision.report.anomalies[at], number < decision.violations.len());
+        let anomaly = &decision.report.anomalies[at];
+        let is_violation = number < decision.violations.len();
         let explanation = explainer.explain(anomaly);
         let mut record = anomalies::record(&report.checker, anomaly, is_violation);
         record.lines = explanation.transactions.iter().map(|at| operation(*at).invoked.line as u64).collect();

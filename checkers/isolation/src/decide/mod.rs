@@ -99,8 +99,10 @@ struct Plan {
 
 impl Plan {
     fn new(request: Levels, kind: TransactionKind) -> Plan {
-        let (rules, none) = (request.rules(), Levels::default());
-        let (prohibited, allowed) = (rules.prohibited, rules.allowed);
+        let rules = request.rules();
+        let none = Levels::default();
+        let prohibited = rules.prohibited;
+        let allowed = rules.allowed;
         let mut plan = Plan { required: request.iter().collect(), probes: none, sufficient: none, prohibited, allowed };
         for model in rules.models() {
             let levels = if model.fit == ModelFit::Sufficient { &mut plan.sufficient } else { &mut plan.required };

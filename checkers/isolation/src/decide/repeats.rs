@@ -72,7 +72,8 @@ pub(crate) fn search(read: &mut Read<'_>, restoring: &[u32], request: Levels, ef
     }
     // The choices that were branched on, oldest first.
     let mut trail: Vec<usize> = Vec::new();
-    let (mut likeliest, mut undecided) = (None, None);
+    let mut likeliest = None;
+    let mut undecided = None;
     loop {
         if effort.bounds.passed() {
             undecided = Some(Undecided::Time);
@@ -188,7 +189,8 @@ impl Ambiguous {
                 writes.dirty.truncate(usize::from(writes.plausible.is_empty()));
             }
         }
-        let (of_step, of_element) = (BTreeMap::new(), BTreeMap::new());
+        let of_step = BTreeMap::new();
+        let of_element = BTreeMap::new();
         let mut ambiguous = Ambiguous { history, writes, choices: Vec::new(), of_step, of_element };
         match ambiguous.history.kind {
             TransactionKind::Register => ambiguous.register_choices(&values, restoring),
@@ -202,7 +204,8 @@ impl Ambiguous {
         let initial: BTreeMap<u32, u32> =
             restoring.iter().map(|value| (history.key_of[*value as usize], *value)).collect();
         for reader in 0..history.len() as u32 {
-            let (mut own, now) = (BTreeMap::new(), time(history, reader));
+            let mut own = BTreeMap::new();
+            let now = time(history, reader);
             for (at, step) in history.steps_mut(reader).iter_mut().enumerate() {
                 let value = match step.what {
                     StepOp::Write(version) => {

@@ -20,7 +20,8 @@ pub(super) fn blank_reads(history: &mut TransactionHistory, allowed: Anomalies) 
     let mut counts: BTreeMap<Phenomenon, usize> = BTreeMap::new();
     for reader in 0..history.len() as u32 {
         // Per key: the transaction's last write, and the version that its first remaining read ended with.
-        let (mut written, mut seen) = (BTreeMap::new(), BTreeMap::new());
+        let mut written = BTreeMap::new();
+        let mut seen = BTreeMap::new();
         for at in 0..history.steps(reader).len() {
             let step = history.steps(reader)[at];
             let versions = match &step.what {
@@ -33,7 +34,8 @@ pub(super) fn blank_reads(history: &mut TransactionHistory, allowed: Anomalies) 
                 StepOp::Read(version) => std::slice::from_ref(version),
                 StepOp::List { from, length } => history.list(*from, *length),
             };
-            let (last, own) = (versions.last().copied().unwrap_or(NONE), written.get(&step.key));
+            let last = versions.last().copied().unwrap_or(NONE);
+            let own = written.get(&step.key);
             let is_own = history.writer.get(last as usize) == Some(&reader);
             let mut writers = versions.iter().map(|version| history.writer[*version as usize] as usize);
             let is_aborted = |writer: usize| {

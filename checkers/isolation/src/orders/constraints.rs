@@ -107,7 +107,8 @@ impl<'f, 'h> OrderConstraints<'f, 'h> {
             }
         }
         entries.sort_unstable();
-        let (mut moment, mut left) = (NONE, true);
+        let mut moment = NONE;
+        let mut left = true;
         for (_, ends, transaction) in entries {
             if !ends {
                 if moment != NONE {

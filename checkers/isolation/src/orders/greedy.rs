@@ -73,7 +73,8 @@ pub(super) fn schedule(
     }
     let mut is_valid = true;
     // Every node that has ever had to wait, once.
-    let (mut blocked, mut was_blocked) = (BinaryHeap::new(), vec![false; constraints.nodes]);
+    let mut blocked = BinaryHeap::new();
+    let mut was_blocked = vec![false; constraints.nodes];
     while order.len() < constraints.nodes {
         if deadline.passed(16) {
             return Err(OrderResult::OutOfTime);

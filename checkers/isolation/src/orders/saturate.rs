@@ -33,7 +33,8 @@ impl ReachabilityMatrix {
         order: &[u32],
         deadline: &mut Deadline,
     ) -> Result<ReachabilityMatrix, OrderResult> {
-        let ((rows, words), proxies) = (ReachabilityMatrix::shape(constraints), constraints.proxies());
+        let (rows, words) = ReachabilityMatrix::shape(constraints);
+        let proxies = constraints.proxies();
         let row = |node: u32| {
             let first = (node as usize - if node < proxies.start { 0 } else { proxies.len() }) * words;
             first..first + words
@@ -107,7 +108,8 @@ pub(super) fn saturate(
         }
         let matrix = ReachabilityMatrix::new(constraints, &graph, &components.order(), &mut deadline)?;
         let before = constraints.edges.len();
-        let (mut undecided, mut edges) = (Vec::new(), Vec::new());
+        let mut undecided = Vec::new();
+        let mut edges = Vec::new();
         for pair in pairs {
             let WritePair { one, other, versions } = pair;
             if deadline.passed(constraints.readers(versions.0).len() + constraints.readers(versions.1).len()) {

@@ -104,7 +104,8 @@ impl AcyclicityTheory<'_, '_, '_> {
 
     /// Moves the descendants of `to` after the ancestors of `from`.
     fn reorder(&mut self, from: u32, to: u32, literal: u32) -> Result<(), Vec<u32>> {
-        let (low, high) = (self.position[to as usize], self.position[from as usize]);
+        let low = self.position[to as usize];
+        let high = self.position[from as usize];
         self.search += 1;
         self.parent[to as usize] = (to, literal, self.search);
         let mut after = vec![to];

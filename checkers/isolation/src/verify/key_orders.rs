@@ -33,7 +33,8 @@ pub(super) fn orders_versions(history: &TransactionHistory, earlier: u32, later:
         let uses = [StepOp::Read(version), StepOp::Write(version)];
         (0..history.len() as u32).filter(|at| history.steps(*at).iter().any(|step| uses.contains(&step.what))).collect()
     };
-    let (before, after) = (users(earlier), users(later));
+    let before = users(earlier);
+    let after = users(later);
     let overwrites = |transaction: u32| {
         let mut rest = history.steps(transaction).iter().skip_while(|step| step.what != StepOp::Read(earlier));
         rest.any(|step| step.what == StepOp::Write(later))

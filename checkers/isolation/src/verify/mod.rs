@@ -68,7 +68,8 @@ pub fn verify_within(history: &TransactionHistory, anomaly: &Anomaly, until: Opt
             if transactions.len() > MAX_PERMUTED {
                 return Ok(false);
             }
-            let (mut order, required) = (transactions.clone(), key_orders::required_pairs(history, transactions));
+            let mut order = transactions.clone();
+            let required = key_orders::required_pairs(history, transactions);
             require(!verifier.some_order(&mut order, 0, anomaly.order, &required), || "a valid order exists".into())?;
         }
         AnomalyEvidence::Together(transactions) if transactions.len() > MAX_SCHEDULED => return Ok(false),

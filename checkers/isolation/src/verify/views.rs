@@ -69,7 +69,8 @@ impl Axioms<'_> {
                 TransactionOutcome::Aborted => {}
             }
         }
-        let (causes, order) = (self.before.clone(), self.commit_order()?);
+        let causes = self.before.clone();
+        let order = self.commit_order()?;
         for reader in 0..history.len() as u32 {
             let steps = history.steps(reader);
             let mut visible = BTreeSet::new();
@@ -112,7 +113,8 @@ impl Axioms<'_> {
         let unlisted = self.final_writes.iter().filter(|(_, version)| !listed.contains(version));
         let last = unlisted.filter_map(|((_, key), version)| Some((*longest[*key as usize].last()?, *version)));
         for (earlier, later) in adjacent.chain(last) {
-            let (earlier, later) = (history.writer[earlier as usize], history.writer[later as usize]);
+            let earlier = history.writer[earlier as usize];
+            let later = history.writer[later as usize];
             if earlier != later && earlier != NONE && later != NONE {
                 self.before[later as usize].insert(earlier);
             }

@@ -93,7 +93,8 @@ fn each_outcome(kind: TransactionKind, shapes: &[&Shape], keys: usize, visit: &m
     let names = ["x", "y", "z"];
     // The values written to each key. A value is the number of its step.
     let mut written: Vec<Vec<i64>> = vec![Vec::new(); keys];
-    let (mut number, mut reads) = (0, Vec::new());
+    let mut number = 0;
+    let mut reads = Vec::new();
     for (writes, key) in shapes.iter().copied().flatten() {
         match writes {
             true => written[*key].push(number),
@@ -105,8 +106,8 @@ fn each_outcome(kind: TransactionKind, shapes: &[&Shape], keys: usize, visit: &m
     let each =
         |values: &Vec<i64>| if kind == TransactionKind::ListAppend { orders(values) } else { vec![values.clone()] };
     let known: Vec<Vec<Vec<i64>>> = written.iter().map(each).collect();
-    let (bounds, found): (Vec<usize>, Vec<usize>) =
-        (known.iter().map(Vec::len).collect(), reads.iter().map(|key| written[*key].len() + 1).collect());
+    let bounds: Vec<usize> = known.iter().map(Vec::len).collect();
+    let found: Vec<usize> = reads.iter().map(|key| written[*key].len() + 1).collect();
     let mut chosen = vec![0; keys];
     loop {
         let mut lengths = vec![0; reads.len()];
@@ -118,7 +119,8 @@ fn each_outcome(kind: TransactionKind, shapes: &[&Shape], keys: usize, visit: &m
                 &order(key)[longest.max().unwrap_or(0)..]
             };
             if kind == TransactionKind::Register || (0..keys).all(|key| unread(key).is_sorted()) {
-                let (mut number, mut read) = (0, 0);
+                let mut number = 0;
+                let mut read = 0;
                 let mut step = |(writes, key): &(bool, usize)| {
                     number += 1;
                     if *writes {
@@ -156,7 +158,8 @@ pub(crate) fn compare(
             let some: Vec<&Shape> = chosen.iter().map(|at| &shapes[*at]).collect();
             // Skip histories that differ only in key names.
             let mut keys = some.iter().copied().flatten().map(|(_, key)| *key);
-            let (mut next, mut is_canonical) = (0, true);
+            let mut next = 0;
+            let mut is_canonical = true;
             while let Some(key) = keys.next().filter(|_| is_canonical) {
                 is_canonical = key <= next;
                 next = next.max(key + 1);

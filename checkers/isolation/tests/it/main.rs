@@ -42,7 +42,8 @@ fn agree(history: &TransactionHistory) -> Result<Levels, String> {
     let truth = oracle::levels(history);
     let mut open = Levels::default();
     for level in Level::ALL {
-        let (holds, violated) = (report.holds.contains(level), report.violated.contains(level));
+        let holds = report.holds.contains(level);
+        let violated = report.violated.contains(level);
         if holds && violated {
             return Err(format!("{level} holds and is violated"));
         }

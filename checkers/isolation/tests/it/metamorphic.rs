@@ -143,7 +143,8 @@ fn generated_histories_keep_their_level_and_the_order_of_levels() {
             let report = check(&generated.history, Limits::default(), false);
             assert!(report.holds.contains(level), "{level} of {kind:?}, seed {seed}: {:?}", report.anomalies);
             for level in Level::ALL {
-                let (above, below) = (level.implying(), level.implied());
+                let above = level.implying();
+                let below = level.implied();
                 assert!(
                     !report.violated.contains(level) || above.iter().all(|above| report.violated.contains(above)),
                     "{level}"
@@ -170,7 +171,8 @@ fn registers_with_commit_timestamps_match_lists() {
             }
             report
         };
-        let (lists, registers) = (checked(TransactionKind::ListAppend, true), checked(TransactionKind::Register, true));
+        let lists = checked(TransactionKind::ListAppend, true);
+        let registers = checked(TransactionKind::Register, true);
         assert_eq!(registers.holds.union(registers.violated), Levels::ALL, "seed {seed}");
         for level in Level::ALL {
             // A list read observes more transactions than a register read, which matters only to the views.

@@ -248,7 +248,8 @@ impl<'h> Oracle<'h> {
         // Per transaction: everything that is transitively visible to it.
         let mut closure: Vec<Set> = vec![0; self.history.len()];
         order.iter().enumerate().all(|(at, transaction)| {
-            let (past, reads) = (&order[..at], || self.reads_of(*transaction));
+            let past = &order[..at];
+            let reads = || self.reads_of(*transaction);
             let required = self.predecessors(level.order(), *transaction);
             if required & !set(past.iter().copied()) != 0 {
                 return false;

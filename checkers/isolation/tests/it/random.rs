@@ -38,7 +38,9 @@ pub(crate) fn noted(seed: Seed) -> Vec<ParsedTransaction> {
         draws += 1;
         seed.decide(&[draws]).below(bound)
     };
-    let (transactions, keys, max_steps) = (2 + below(4), 1 + below(3), 1 + below(4));
+    let transactions = 2 + below(4);
+    let keys = 1 + below(3);
+    let max_steps = 1 + below(4);
     let names = ["x", "y", "z"];
     let sessions = 1 + below(transactions);
     let odd = below(8) == 0;
@@ -106,7 +108,8 @@ pub(crate) fn noted(seed: Seed) -> Vec<ParsedTransaction> {
 
 /// Compares the checker with the oracle on random histories.
 pub(crate) fn compare(kind: TransactionKind, agree: impl Fn(&TransactionHistory) -> Result<Levels, String>) {
-    let (mut tried, mut open) = (0, 0);
+    let mut tried = 0;
+    let mut open = 0;
     // One history for each kind of disagreement, the shortest.
     let mut wrong: BTreeMap<String, String> = BTreeMap::new();
     for number in 0..count() {

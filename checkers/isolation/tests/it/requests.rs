@@ -184,7 +184,8 @@ fn repeated_values_agree_with_all_attributions() {
     let mut ambiguous = 0;
     for seed in 0..150 {
         let mut unique = random::noted(Seed(seed));
-        let (mut merged, mut reads) = (unique.clone(), Vec::new());
+        let mut merged = unique.clone();
+        let mut reads = Vec::new();
         for (at, parsed) in merged.iter_mut().enumerate() {
             for (step, note) in parsed.steps.iter_mut().enumerate() {
                 match note {
@@ -206,7 +207,8 @@ fn repeated_values_agree_with_all_attributions() {
         if !(1..=8).contains(&reads.iter().map(|(.., candidates)| candidates.len()).product::<usize>()) {
             continue;
         }
-        let (truth, operations) = (union(&mut unique, &reads), written(REGISTERS, &merged));
+        let truth = union(&mut unique, &reads);
+        let operations = written(REGISTERS, &merged);
         for level in Level::ALL {
             let decision = decision(REGISTERS, &operations, Levels::single(level));
             let expected = if truth.contains(level) { Verdict::Valid } else { Verdict::Invalid };

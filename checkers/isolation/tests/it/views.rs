@@ -114,7 +114,8 @@ fn stale_reads(seed: Seed, transactions: u64, sessions: u64, freshness: u64) -> 
         for (states, own) in states.iter_mut().zip(own).filter(|(_, own)| !own.is_empty()) {
             states.push([&states[states.len() - 1][..], &own].concat());
         }
-        let (session, outcome) = (format!("s{}", below(sessions)), TransactionOutcome::Committed);
+        let session = format!("s{}", below(sessions));
+        let outcome = TransactionOutcome::Committed;
         all.push(ParsedTransaction { session, begin: number * 2, end: number * 2 + 1, outcome, steps });
     }
     all
@@ -176,8 +177,10 @@ fn versions_are_numbered_alike_for_any_spread_of_values() {
         let mut numbers = transactions::History { keys: (1..=4).collect(), ..Default::default() };
         // The last round only reads, so its values have no writer.
         for (round, key) in (0..9).flat_map(|round| (0..4).map(move |key| (round, key))) {
-            let (first, value) = (numbers.steps.len() as u32, spread(key, round));
-            let (completed, outcome) = (transactions::OPEN, Outcome::Ok);
+            let first = numbers.steps.len() as u32;
+            let value = spread(key, round);
+            let completed = transactions::OPEN;
+            let outcome = Outcome::Ok;
             numbers.transactions.push(transactions::Transaction {
                 process: 0,
                 first,

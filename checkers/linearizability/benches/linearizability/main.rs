@@ -52,13 +52,16 @@ fn main() {
     for (name, options) in rows.iter().filter(|(name, _)| name.contains(&filter)) {
         let generated = registers(Seed(1), options);
         let budget = Budget { time: Duration::from_secs(30), ..Budget::default() };
-        let (mut time, mut processor, mut peak) = (Duration::MAX, Duration::MAX, 0);
+        let mut time = Duration::MAX;
+        let mut processor = Duration::MAX;
+        let mut peak = 0;
         let mut verdict = String::new();
         let began = Instant::now();
         for _ in 0..10 {
             let before = ALLOCATED.load(Relaxed);
             PEAK.store(before, Relaxed);
-            let (start, start_processor) = (Instant::now(), cpu_time());
+            let start = Instant::now();
+            let start_processor = cpu_time();
             let answers = engine::check(&generated.history, &budget, false);
             time = time.min(start.elapsed());
             processor = processor.min(cpu_time() - start_processor);
@@ -71,7 +74,9 @@ fn main() {
             }
         }
         let parse = parse(&generated.history).map_or("-".into(), |time| format!("{:.1}", millis(time)));
-        let (time, processor, peak) = (millis(time), millis(processor), peak as f64 / 1e6);
+        let time = millis(time);
+        let processor = millis(processor);
+        let peak = peak as f64 / 1e6;
         println!("{name:<44} {time:>9.2} {processor:>9.2} {peak:>8.1} {parse:>9}  {verdict}");
     }
 }
@@ -112,7 +117,8 @@ fn events(history: &History) -> Vec<Event> {
     positions.sort_unstable();
     let event = |(position, n): (u32, usize)| {
         let Operation { key, action, invoked, .. } = history.operations[n];
-        let (key, process) = (Value::Text(format!("k{key}").into()), Process(n as u64));
+        let key = Value::Text(format!("k{key}").into());
+        let process = Process(n as u64);
         let int = |value: u32| Value::Int(value.into());
         let (op, result) = match action {
             Action::Read(value) => (RegisterOp::Read.on(key), int(value)),

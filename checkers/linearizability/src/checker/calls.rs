@@ -132,7 +132,8 @@ impl<O: Object> Calls for TypedCalls<'_, O> {
     }
 
     fn with_missing(&self, blocking: &[usize]) -> Option<(BoxedCalls<'_>, &'static str)> {
-        let (mut entries, mut name) = (self.entries.to_vec(), "");
+        let mut entries = self.entries.to_vec();
+        let mut name = "";
         for at in blocking {
             let op;
             (op, name) = self.object.missing_operation(&self.entries[*at])?;

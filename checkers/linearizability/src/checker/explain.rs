@@ -68,7 +68,8 @@ pub(super) fn render(
         sentence.push('.');
     }
     if let (Some(first), Some(last)) = (core_operations.first(), core_operations.last()) {
-        let (first, last) = (&history.expanded_operation(*first), &history.expanded_operation(*last));
+        let first = &history.expanded_operation(*first);
+        let last = &history.expanded_operation(*last);
         lines.extend(text::faults(
             &history.without_operations(),
             first.invoked_at(),

@@ -83,7 +83,8 @@ impl Partitions for ObjectPartitions<'_> {
     }
 
     fn explain(&self, partition: usize, answer: &PartitionVerdict, limits: PartitionLimits) -> RenderedViolation {
-        let (part, unknown) = (&self.parts[partition], *self.initial == Initial::Any);
+        let part = &self.parts[partition];
+        let unknown = *self.initial == Initial::Any;
         let core = core(part.calls, answer, unknown, limits);
         let (sentence, mut lines) = explain::render(self.history, part.key, part.sources, &core, limits.deadline);
         if let PartitionVerdict::Invalid { stuck: Some(stuck), .. } = answer {
@@ -151,7 +152,7 @@ fn core(calls: &dyn Calls, answer: &PartitionVerdict, unknown: bool, limits: Par
 fn describe_alternatives(operation: &Operation, mut values: Vec<&Value>) -> Option<String> {
     values.sort();
     let values: Vec<String> = values.into_iter().map(Value::to_string).collect();
-    let (description, legal) =
-        (explain::describe_operation(operation), text::pluralize(values.len(), "Legal result", "Legal results"));
+    let description = explain::describe_operation(operation);
+    let legal = text::pluralize(values.len(), "Legal result", "Legal results");
     (!values.is_empty()).then(|| format!("{legal} for {description}: {}.", text::list(&values, MAX_ALTERNATIVES)))
 }

@@ -68,7 +68,8 @@ fn failing_suffix(whole: &Reduction<'_>, core: &Core) -> Option<Core> {
     let sizes = std::iter::successors(Some(2), |size| Some(size * 2));
     for size in sizes.take_while(|size| *size < core.calls.len() && !whole.limit.passed()) {
         let since = entries[core.calls[core.calls.len() - size]].invoked;
-        let (mut part, mut sources) = (Vec::new(), Vec::new());
+        let mut part = Vec::new();
+        let mut sources = Vec::new();
         for at in &core.calls {
             let mut entry = entries[*at].clone();
             let completed = entry.returned.as_ref().is_some_and(|(end, _)| *end < since);
@@ -166,7 +167,8 @@ impl Reduction<'_> {
     fn shortest_prefix(&mut self, mut core: Core, stuck: u64) -> Core {
         let mut ends: Vec<u64> = self.entries.iter().map(end).collect();
         ends.sort_unstable();
-        let (mut valid, mut invalid) = (ends.partition_point(|end| *end < stuck), ends.len());
+        let mut valid = ends.partition_point(|end| *end < stuck);
+        let mut invalid = ends.len();
         // The failure is usually close to `stuck`.
         let mut step = 1;
         while valid < invalid && !self.limit.passed() {

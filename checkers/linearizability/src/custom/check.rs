@@ -79,7 +79,8 @@ impl fmt::Display for Counterexample {
 ///
 /// If a call returns before it is invoked.
 pub fn check<M: Model>(model: &M, history: &[Call<M::Input, M::Output>], budget: &Budget) -> Verdict {
-    let (deadline, memory) = (Deadline::after(budget.time), budget.memory_bytes);
+    let deadline = Deadline::after(budget.time);
+    let memory = budget.memory_bytes;
     let object = Adapter { name: "model", model, decoders: None };
     let parts = object.split(entries(model, history));
     let completed =
@@ -128,7 +129,8 @@ fn entries<'m, M: Model>(model: &'m M, history: &[Call<M::Input, M::Output>]) ->
         events.push((call.invoked, false, at));
     }
     events.sort_unstable();
-    let (mut entries, mut sources) = (Vec::<Entry<_, _>>::new(), Vec::new());
+    let mut entries = Vec::<Entry<_, _>>::new();
+    let mut sources = Vec::new();
     let mut entry_of = vec![0; history.len()];
     for (position, (_, is_return, at)) in (1..).zip(events) {
         let Call { input, returned, .. } = &history[at];

@@ -143,7 +143,8 @@ impl DepthFirstSearch {
             MAX_STALLED_STEPS
         };
         let deadline = meter.deadline.halfway();
-        let (mut furthest, mut stalled) = (0, 0);
+        let mut furthest = 0;
+        let mut stalled = 0;
         for steps in 1u64.. {
             self.advance(problem, &mut state);
             let further = state.at > furthest;
@@ -348,7 +349,8 @@ impl DepthFirstSearch {
         if let Some(cas) = cas.slots().filter(urgent).min_by_key(|slot| self.slots[*slot].ret) {
             return Some(DepthFirstStep::Slot(cas));
         }
-        let (writes, own) = (open(self.kinds.writes), last.slot as usize);
+        let writes = open(self.kinds.writes);
+        let own = last.slot as usize;
         let absorbs = absorbed.contains(own) && !choice.tried_absorbing;
         if writes.contains(own) && (!absorbs || wanted(own)) {
             return Some(DepthFirstStep::Slot(own));
@@ -375,7 +377,8 @@ impl DepthFirstSearch {
         let waiting = self.kinds.reads.or(self.kinds.cas).without(state.done).slots().map(|slot| &self.slots[slot]);
         let mut goals: Vec<u32> =
             [last].into_iter().chain(waiting).filter_map(|op| op.action.required_value()).collect();
-        let (mut steps, mut at) = (Vec::new(), 0);
+        let mut steps = Vec::new();
+        let mut at = 0;
         while let Some(goal) = goals.get(at).copied().filter(|_| at < MAX_GOALS) {
             at += 1;
             if goal == state.value || goals[..at - 1].contains(&goal) {

@@ -110,7 +110,9 @@ impl Online {
     /// Creates a checker whose registers start at `initial`. The time budget is per event and the memory budget per
     /// key. A key that exceeds either becomes undecided.
     pub fn new(initial: u32, budget: Budget) -> Online {
-        let (keys, open, spare) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let keys = BTreeMap::new();
+        let open = BTreeMap::new();
+        let spare = Vec::new();
         Online { initial, budget, keys, open, invoked: 0, unchecked: 0, spare }
     }
 
@@ -420,7 +422,8 @@ impl ActiveKey {
         let (ReplayEvent::Call(op) | ReplayEvent::Return(op) | ReplayEvent::Void(op) | ReplayEvent::Pending(op)) =
             event;
         let Some(tracked) = &self.ops[op as usize] else { return Ok(()) };
-        let (slot, number) = (tracked.slot as usize, tracked.number);
+        let slot = tracked.slot as usize;
+        let number = tracked.number;
         if tracked.void && !matches!(event, ReplayEvent::Call(_)) && tracked.action.is_none() {
             return Ok(());
         }

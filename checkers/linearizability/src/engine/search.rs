@@ -195,7 +195,9 @@ mod tests {
             }
             decided.push((last, matches!(exact, Outcome::Linearizable { .. })));
         }
-        let (under, over, exact) = (Accounting::UnderApproximate, Accounting::OverApproximate, Accounting::Exact);
+        let under = Accounting::UnderApproximate;
+        let over = Accounting::OverApproximate;
+        let exact = Accounting::Exact;
         for case in [(under, true), (over, false), (exact, true), (exact, false)] {
             assert!(decided.contains(&case), "no history covers this case: {case:?}");
         }

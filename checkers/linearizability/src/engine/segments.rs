@@ -25,7 +25,8 @@ struct SegmentStart {
 /// Checks a single-key history without producing a linearization. Segments of at least `length` operations are searched
 /// in parallel. From the first that is not found valid, the rest is searched as one with the full memory budget.
 pub(super) fn check(history: &History, length: usize, deadline: Deadline, memory_bytes: usize) -> KeyAnswer {
-    let (operations, cuts) = (&history.operations, cuts(history, length));
+    let operations = &history.operations;
+    let cuts = cuts(history, length);
     let is_valid = |checker: &mut KeyChecker, ends: &[SegmentStart]| {
         let answer = checker.operations(ends[0].value, &operations[ends[0].at..=ends[1].at]);
         matches!(answer.outcome, Outcome::Linearizable { .. })
@@ -54,7 +55,9 @@ fn cuts(history: &History, length: usize) -> Vec<SegmentStart> {
         return cuts;
     }
     // Iterate over runs of identical actions, tracking the latest return before each run.
-    let (mut from, mut returned, mut earliest) = (0, 0, length);
+    let mut from = 0;
+    let mut returned = 0;
+    let mut earliest = length;
     for same in operations.chunk_by(|one, next| one.action == next.action) {
         let next = operations.get(from + same.len()).map_or(PENDING, |next| next.invoked);
         if from >= earliest
@@ -95,11 +98,13 @@ mod tests {
             };
             let mut history = registers(Seed(seed), &options).history;
             let draw = |key, below: usize| Seed(seed).decide(&[key]).below(below as u64) as usize;
-            let (victim, value) = (draw(0, history.operations.len()), draw(1, 4) as u32);
+            let victim = draw(0, history.operations.len());
+            let value = draw(1, 4) as u32;
             history.operations[victim].action = [Action::Read, Action::Write, Action::Differs][draw(2, 3)](value);
 
             let whole = |operations| KeyChecker::new(deadline, 1 << 30, false).operations(history.initial, operations);
-            let (expected, answer) = (whole(&history.operations), check(&history, 1, deadline, 1 << 30));
+            let expected = whole(&history.operations);
+            let answer = check(&history, 1, deadline, 1 << 30);
             assert_eq!(answer.completed, expected.completed, "seed {seed}");
             let Outcome::NotLinearizable { stuck } = answer.outcome else {
                 assert_eq!(answer.outcome, expected.outcome, "seed {seed}");

@@ -21,7 +21,8 @@ pub(super) fn order(problem: &KeyProblem, certify: bool) -> Option<Vec<usize>> {
     let zones = || problem.by_return.iter().map(|value| (*value, problem.values[*value as usize]));
     // The bounds of the latest forward zone. Earlier ones end before it starts, so they cannot contain a later first
     // return.
-    let (mut start, mut end) = (0, 0);
+    let mut start = 0;
+    let mut end = 0;
     for (_, zone) in zones() {
         if zone.first_return < zone.last_call {
             if zone.first_return < end {

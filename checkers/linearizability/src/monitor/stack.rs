@@ -102,8 +102,10 @@ impl CoverTree {
     }
 
     fn add(&mut self, (from, to): (usize, usize), amount: i32) {
-        let (mut left, mut right) = (from + self.leaves, to + self.leaves);
-        let (first, last) = (left, right - 1);
+        let mut left = from + self.leaves;
+        let mut right = to + self.leaves;
+        let first = left;
+        let last = right - 1;
         while left < right {
             for (node, taken) in [(left, left % 2 == 1), (right - 1, right % 2 == 1)] {
                 if taken {
@@ -139,7 +141,8 @@ impl CoverTree {
         if node >= self.leaves {
             return Some(low);
         }
-        let (middle, above) = ((low + high) / 2, above + self.added[node]);
+        let middle = (low + high) / 2;
+        let above = above + self.added[node];
         self.find(node * 2, low, middle, from, to, above)
             .or_else(|| self.find(node * 2 + 1, middle, high, from, to, above))
     }
@@ -177,7 +180,8 @@ impl MaxTree {
 
     /// The largest number in a range of cells, and its cell.
     fn best(&self, from: usize, to: usize) -> Option<(usize, u64)> {
-        let (mut left, mut right) = (from + self.leaves, to + self.leaves);
+        let mut left = from + self.leaves;
+        let mut right = to + self.leaves;
         let mut best = (0, 0);
         while left < right {
             for (node, taken) in [(left, left % 2 == 1), (right - 1, right % 2 == 1)] {

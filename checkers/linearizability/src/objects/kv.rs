@@ -103,7 +103,8 @@ impl Object for KeyValue {
         let end = |at: usize| entries[at].returned.as_ref().map(|(end, _)| *end);
         let puts = calls.iter().rev().filter(|at| matches!(entries[**at].op, KvOp::Put(_)));
         let cut = |put: &usize| {
-            let (from, to) = (entries[*put].invoked, end(*put)?);
+            let from = entries[*put].invoked;
+            let to = end(*put)?;
             let after = |at: &usize| match entries[*at].op {
                 KvOp::Get => entries[*at].invoked > to,
                 _ => end(*at).is_none_or(|end| end > from),

@@ -128,7 +128,8 @@ impl Object for Locks {
     /// The lock is free wherever no call is in progress and releases balance acquisitions.
     fn cuts(&self, entries: &Entries<Lock>, calls: &[usize]) -> Vec<Vec<usize>> {
         let mut cuts = Vec::new();
-        let (mut held, mut latest) = (0, 0);
+        let mut held = 0;
+        let mut latest = 0;
         for (position, at) in calls.iter().enumerate() {
             let entry = &entries[*at];
             if held == 0 && latest < entry.invoked && position > 0 {

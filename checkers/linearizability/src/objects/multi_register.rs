@@ -62,7 +62,8 @@ impl Object for MultiRegisters {
             Step::Read(register) => Some(*register),
             _ => None,
         });
-        let (registers, value): (std::collections::BTreeSet<u32>, u32) = (read.collect(), values.intern(state));
+        let registers: std::collections::BTreeSet<u32> = read.collect();
+        let value: u32 = values.intern(state);
         Ok(registers.into_iter().map(|register| vec![Step::Write(register, value)]).collect())
     }
 
@@ -258,7 +259,8 @@ fn resolved(entries: &Entries<MultiRegister>) -> (Vec<Entry<Vec<Step>, ReadResul
         }
     }
     let resolve = |(call, entry): (usize, &Entry<Vec<Step>, ReadResults>)| {
-        let (mut entry, mut ends_with) = (entry.clone(), call);
+        let mut entry = entry.clone();
+        let mut ends_with = call;
         if entry.returned.is_none() {
             let own = || entry.op.iter().filter_map(|step| writes.get_key_value(step));
             own().find(|(_, (_, seen))| seen.is_some())?;
@@ -328,7 +330,8 @@ impl RegisterGroups {
     }
 
     fn join(&mut self, a: u32, b: u32) {
-        let (a, b) = (self.find(a), self.find(b));
+        let a = self.find(a);
+        let b = self.find(b);
         if a != b {
             self.0.insert(a, b);
         }

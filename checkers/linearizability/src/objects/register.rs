@@ -170,7 +170,9 @@ impl Object for Registers {
     /// A write that overlaps no other call hides all earlier completed calls. Writes of values read later are kept, or
     /// a stale read would look like a read of an unwritten value.
     fn cuts(&self, entries: &Entries<Register<u32>>, calls: &[usize]) -> Vec<Vec<usize>> {
-        let (mut cuts, mut pending, mut latest) = (Vec::new(), Vec::new(), 0);
+        let mut cuts = Vec::new();
+        let mut pending = Vec::new();
+        let mut latest = 0;
         for (position, at) in calls.iter().enumerate() {
             let entry = &entries[*at];
             let Some((end, _)) = &entry.returned else {

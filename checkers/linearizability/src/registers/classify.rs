@@ -85,7 +85,8 @@ struct Classifier<'c> {
 
 impl<'c> Classifier<'c> {
     fn new(run: &'c RunView<'c>, history: &'c KeyHistory<'c>) -> Classifier<'c> {
-        let (mut values, mut last_write) = (vec![ValueUse::default(); history.values.len()], 0);
+        let mut values = vec![ValueUse::default(); history.values.len()];
+        let mut last_write = 0;
         for (at, entry) in history.entries.iter().enumerate() {
             let returned = returned_at(entry);
             if let Some(value) = written_value(entry) {
@@ -144,7 +145,8 @@ impl<'c> Classifier<'c> {
 
     fn classify(&self, at: usize) -> Option<AnomalyKind> {
         let entries = &self.history.entries;
-        let (observer, value) = (&entries[at], seen_by(&entries[at])?);
+        let observer = &entries[at];
+        let value = seen_by(&entries[at])?;
         let Some(written) = self.written_by(value, returned_at(observer)) else {
             return Some(AnomalyKind::Unexpected);
         };
@@ -165,7 +167,8 @@ impl<'c> Classifier<'c> {
 
     /// The writes whose values had replaced `value`, which was `written` by then, before the entry `at` was invoked.
     fn missed_writes(&self, at: usize, value: Symbol, written: u64) -> Vec<usize> {
-        let (entries, mut missed) = (&self.history.entries, Vec::new());
+        let entries = &self.history.entries;
+        let mut missed = Vec::new();
         for earlier in (0..at).rev().take(MAX_COMPARED) {
             let entry = &entries[earlier];
             if entry.invoked <= written {
@@ -226,7 +229,9 @@ impl<'c> Classifier<'c> {
             _ => "An unacknowledged write was read and then undone",
         };
         let value = seen_by(&self.history.entries[entry]).unwrap_or(self.history.initial);
-        let (key, value, operation) = (self.history.key, &self.history.values[value as usize], self.operation(entry));
+        let key = self.history.key;
+        let value = &self.history.values[value as usize];
+        let operation = self.operation(entry);
         format!("{problem}: process {} found {key} = {value} at {}.", operation.process.0, operation.invoked_at())
     }
 }

@@ -92,7 +92,9 @@ impl WindowExplainer<'_> {
     fn observed(&self, entry: usize, seen: Symbol) -> String {
         let operation = self.operation(entry);
         let at = operation.node.map_or(String::new(), |node| format!(" from {node}"));
-        let (invoker, key, value) = (text::invoker(&operation.cloned()), self.history.key, self.value(seen));
+        let invoker = text::invoker(&operation.cloned());
+        let key = self.history.key;
+        let value = self.value(seen);
         match RegisterOp::from_op(operation.op) {
             Some(RegisterOp::Cas { to, .. }) if operation.outcome == Outcome::Ok => {
                 let by = operation.node.map_or(String::new(), |node| format!(" at {node}"));
@@ -171,7 +173,8 @@ impl WindowExplainer<'_> {
         if !once || !is_cas(observer) {
             return None;
         }
-        let (first, second) = (self.operation(other).op, self.operation(observer).op);
+        let first = self.operation(other).op;
+        let second = self.operation(observer).op;
         let value = self.value(seen);
         Some(format!(
             "{first} (from {}) and {second} (from {}) both succeeded, but the register held {value} only once.",
@@ -200,12 +203,14 @@ impl WindowExplainer<'_> {
     }
 
     fn generic_summary(&self) -> String {
-        let (n, key) = (text::count(self.window.members.len(), "operation"), self.history.key);
+        let n = text::count(self.window.members.len(), "operation");
+        let key = self.history.key;
         format!("no order of {n} on {key} explains their results.")
     }
 
     fn heading(&self) -> String {
-        let (shown, all) = (self.window.members.len(), text::count(self.history.all.len(), "operation"));
+        let shown = self.window.members.len();
+        let all = text::count(self.history.all.len(), "operation");
         let initial = self.value(self.history.initial);
         let key = self.history.key;
 
@@ -214,7 +219,8 @@ impl WindowExplainer<'_> {
 
     fn row(&self, member: &Member) -> Row {
         let at = self.history.operations[member.entry];
-        let (operation, span) = (self.run.operation(at), self.run.span(at));
+        let operation = self.run.operation(at);
+        let span = self.run.span(at);
         let host = operation.client.map_or("-".into(), |client| client.host.to_string());
         let requested = operation.client.map(|client| &client.node);
         let node = operation.node.or(requested).map_or("-".into(), ToString::to_string);

@@ -96,7 +96,8 @@ fn ending<'r>(operation: OperationRef<'r>, op: &RegisterOp<&Value>, conventions:
 }
 
 pub(super) fn by_key<'r>(run: &RunView<'r>) -> KeyedOperations<'r> {
-    let (mut keys, mut all) = (Groups::default(), KeyedOperations::default());
+    let mut keys = Groups::default();
+    let mut all = KeyedOperations::default();
     for at in 0..run.operation_count() {
         let operation = run.operation(at);
         let Some(op) = RegisterOp::from_op(operation.op) else {
@@ -121,7 +122,8 @@ pub(super) fn by_key<'r>(run: &RunView<'r>) -> KeyedOperations<'r> {
 pub(super) fn history<'r>(run: &RunView<'r>, initial: &'r Value, key: Key<'r>, all: &'r [u32]) -> KeyHistory<'r> {
     // Most registers have few values, and growing these costs as much as the search.
     let capacity = all.len().min(128);
-    let (mut known, mut values) = (HashMap::default(), Vec::with_capacity(capacity));
+    let mut known = HashMap::default();
+    let mut values = Vec::with_capacity(capacity);
     let mut small: [Option<Symbol>; SMALL_INTEGERS] = [None; _];
     let mut intern = |value: &'r Value| {
         let add = || {
@@ -134,9 +136,11 @@ pub(super) fn history<'r>(run: &RunView<'r>, initial: &'r Value, key: Key<'r>, a
         }
     };
     let initial = intern(initial);
-    let (mut entries, mut operations) = (Vec::with_capacity(all.len()), Vec::with_capacity(all.len()));
+    let mut entries = Vec::with_capacity(all.len());
+    let mut operations = Vec::with_capacity(all.len());
     for at in all.iter().map(|at| *at as usize) {
-        let (operation, span) = (run.operation(at), run.span(at));
+        let operation = run.operation(at);
+        let span = run.span(at);
         let Some(request) = RegisterOp::from_op(operation.op) else { continue };
         let op = match request {
             RegisterOp::Read => RegisterOp::Read,

@@ -200,7 +200,8 @@ mod tests {
             let ret = register.invoke(&op);
             // Times are unique: effects are 1000 apart, and `n` breaks ties between endpoints.
             let effect = (n + 5) * 1000;
-            let (invoked, end) = (effect - draw(3, 40) * 100 - n, effect + draw(4, 40) * 100 + 50 + n);
+            let invoked = effect - draw(3, 40) * 100 - n;
+            let end = effect + draw(4, 40) * 100 + 50 + n;
             let indeterminate = op != RegisterOp::Read && draw(5, 4) == 0;
             let passive = op == RegisterOp::Read;
             entries.push(Entry { op, invoked, returned: (!indeterminate).then_some((end, ret)), passive });

@@ -106,7 +106,8 @@ where
     let mut in_flight = InFlightOps { entries, open: vec![None; 128], pending: Vec::new() };
     let mut slots = vec![0; entries.len()];
     let mut now = vec![(Configuration { done: 0, state: initial }, 0)];
-    let (mut returned, mut until_clock) = (0, CLOCK_INTERVAL);
+    let mut returned = 0;
+    let mut until_clock = CLOCK_INTERVAL;
     for (_, returns, at) in events {
         if !returns && entries[at].returned.is_none() {
             in_flight.pending.push(at);
@@ -121,7 +122,8 @@ where
             continue;
         }
         let last: Mask = 1 << slots[at];
-        let (mut intermediate, mut next) = (ConfigurationSet::new(), ConfigurationSet::new());
+        let mut intermediate = ConfigurationSet::new();
+        let mut next = ConfigurationSet::new();
         for (mut configuration, used) in now {
             in_flight.apply_passive(&mut configuration);
             intermediate.add(configuration, used);

@@ -40,7 +40,8 @@ impl Model for Registers {
 fn oracle(state: [i64; 2], calls: &[Call<Input, i64>]) -> bool {
     let Some(first_return) = calls.iter().filter_map(|call| Some(call.returned?.0)).min() else { return true };
     (0..calls.len()).filter(|at| calls[*at].invoked <= first_return).any(|at| {
-        let (mut state, mut rest) = (state, calls.to_vec());
+        let mut state = state;
+        let mut rest = calls.to_vec();
         let call = rest.remove(at);
         let output = Registers.step(&mut state[usize::from(call.input.0 == 'b')], &call.input);
         call.returned.is_none_or(|(_, recorded)| recorded == output) && oracle(state, &rest)
@@ -53,7 +54,8 @@ fn verdicts_and_counterexamples_agree_with_the_oracle() {
     for seed in 0..5000 {
         let call = |at: u64| {
             let draw = |field: u64, below: u64| Seed(seed).decide(&[at, field]).below(below);
-            let (invoked, value) = (draw(0, 8), draw(1, 3) as i64);
+            let invoked = draw(0, 8);
+            let value = draw(1, 3) as i64;
             let (write, output) = if draw(2, 2) == 0 { (Some(value), 0) } else { (None, value) };
             let input = (if draw(3, 5) == 0 { 'b' } else { 'a' }, write);
             if draw(4, 4) == 0 {

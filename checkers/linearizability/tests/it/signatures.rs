@@ -24,7 +24,9 @@ const EPISODES: [(Option<&str>, &[&str]); 9] = [
 #[test]
 fn every_planted_anomaly_has_its_signature() {
     for seed in 0..500 {
-        let (mut text, mut planted, mut process) = (String::new(), BTreeSet::new(), 0);
+        let mut text = String::new();
+        let mut planted = BTreeSet::new();
+        let mut process = 0;
         for episode in 1..=1 + seed % 4 {
             let (signature, steps) = *Seed(seed).decide(&[episode]).pick(&EPISODES).unwrap();
             planted.extend(signature);

@@ -39,7 +39,9 @@ impl Draws {
     }
 
     fn operation(&self) -> Op {
-        let (name, token, millis) = (self.pick(&["a", "b"]), self.mostly_below(5), self.mostly_below(50));
+        let name = self.pick(&["a", "b"]);
+        let token = self.mostly_below(5);
+        let millis = self.mostly_below(50);
         match self.below(9) {
             0 => RegisterOp::Read.on(name),
             1 => RegisterOp::Write(self.value()).on(name),
@@ -57,28 +59,35 @@ impl Draws {
         let outcome = self.pick(&[Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Fail, Outcome::Info]);
         let elements = Value::Vector((0..self.below(4)).map(|_| self.below(6).into()).collect());
         let result = self.pick(&[Value::Nil, self.value(), elements, self.below(5).into()]);
-        let (node, term) = (self.optional().map(|n| format!("n{n}").into()), self.optional());
+        let node = self.optional().map(|n| format!("n{n}").into());
+        let term = self.optional();
         Completion { process, outcome, op, result, error: None, node, term }
     }
 
     /// Any event, unless it would complete nothing or come from a busy process. `open` has each process's operation.
     fn event(&self, open: &mut [Option<Op>; 5]) -> Option<EventKind> {
-        let (process, id, flag) = (Process(self.below(5)), self.below(3), self.below(2) == 0);
-        let (open, stage) = (&mut open[process.0 as usize], self.pick(&[Stage::Start, Stage::End]));
+        let process = Process(self.below(5));
+        let id = self.below(3);
+        let flag = self.below(2) == 0;
+        let open = &mut open[process.0 as usize];
+        let stage = self.pick(&[Stage::Start, Stage::End]);
         Some(match self.below(16) {
             0..6 if open.is_some() => return None,
             0..6 => EventKind::Invoke(Invocation { process, client: None, op: open.insert(self.operation()).clone() }),
             6..12 => EventKind::Complete(self.completion(process, open.take()?)),
             12 => {
-                let (kind, what) = (if id == 0 { "crash" } else { "partition" }.into(), format!("fault {id}"));
+                let kind = if id == 0 { "crash" } else { "partition" }.into();
+                let what = format!("fault {id}");
                 EventKind::Fault(FaultEvent { fault: id, stage, kind, what, hosts: vec!["n1".into()], links: vec![] })
             }
             13 => {
-                let (what, measured) = ("w".into(), Default::default());
+                let what = "w".into();
+                let measured = Default::default();
                 EventKind::Evidence(Evidence { fault: id, stage, proven: flag, what, measured })
             }
             14 => {
-                let (node, [term, index, digest]) = (format!("n{id}").into(), [(); 3].map(|()| self.optional()));
+                let node = format!("n{id}").into();
+                let [term, index, digest] = [(); 3].map(|()| self.optional());
                 EventKind::Observation(NodeReport { node, role: None, leads: flag, term, leader: None, index, digest })
             }
             _ => EventKind::Phase { phase: self.pick(&[Phase::Main, Phase::Recovery, Phase::Final, Phase::End]) },
@@ -86,7 +95,8 @@ impl Draws {
     }
 
     fn history(&self) -> Vec<Event> {
-        let (mut open, mut time) = (Default::default(), Time(0));
+        let mut open = Default::default();
+        let mut time = Time(0);
         let step = |_| {
             time = Time(time.0.saturating_add(if self.below(9) == 0 { u64::MAX / 2 } else { self.below(5_000_000) }));
             self.event(&mut open).map(|kind| Event { time, kind })

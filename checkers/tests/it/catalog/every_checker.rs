@@ -30,10 +30,15 @@ fn names_are_unique_and_found() {
 fn live(operations: &[(Op, Value)]) -> Vec<Event> {
     let mut events = Vec::new();
     for (n, (op, result)) in operations.iter().enumerate() {
-        let (process, at) = (Process(n as u64), n as u64 * 2_000_000);
+        let process = Process(n as u64);
+        let at = n as u64 * 2_000_000;
         let client = Some(Client { host: "c1".into(), node: "n1".into() });
-        let (op, result, node) = (op.clone(), result.clone(), Some("n1".into()));
-        let (outcome, error, term) = (Outcome::Ok, None, None);
+        let op = op.clone();
+        let result = result.clone();
+        let node = Some("n1".into());
+        let outcome = Outcome::Ok;
+        let error = None;
+        let term = None;
         let kind = EventKind::Invoke(Invocation { process, client, op: op.clone() });
         events.push(Event { time: Time(at), kind });
         let kind = EventKind::Complete(Completion { process, outcome, op, result, error, node, term });
@@ -95,7 +100,8 @@ fn a_run_and_its_file_get_the_same_verdict() {
                 let mut text = Vec::new();
                 write(&generated.history, format, &mut text).expect("writing to memory cannot fail");
                 let conventions = duress_core::history::Conventions::NATIVE;
-                let (nil_read, failed) = (Some(conventions.nil_read), Some(conventions.failed));
+                let nil_read = Some(conventions.nil_read);
+                let failed = Some(conventions.failed);
                 let options = Options { format: Some(format), nil_read, failed, ..Options::default() };
                 read(&text, &options).expect("the history round-trips")
             };
@@ -105,7 +111,8 @@ fn a_run_and_its_file_get_the_same_verdict() {
                 invalid += u32::from(live.verdict == Verdict::Invalid);
                 for file in &files {
                     let report = one.check(&Run::imported(file), &Settings::default());
-                    let (a, b) = (&live.summary, &report.summary);
+                    let a = &live.summary;
+                    let b = &report.summary;
                     assert_eq!(live.verdict, report.verdict, "{} of {model} {seed}: {a} but {b}", one.name());
                 }
             }

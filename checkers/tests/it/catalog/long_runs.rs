@@ -18,7 +18,8 @@ fn checkers() -> Vec<Box<dyn Checker>> {
 #[test]
 fn concurrent_checkers_report_in_their_order() {
     let packed: PackedRun = events(51_000, "2 c1/n1 read x : 5 6 ok 7").into_iter().collect();
-    let (run, settings) = (RunView::packed(&packed).unwrap(), Settings::default());
+    let run = RunView::packed(&packed).unwrap();
+    let settings = Settings::default();
     let in_turn = checkers().into_iter().map(|checker| run_checker(checker.as_ref(), &run, &settings));
     let results = Examiner::new(checkers()).decide(&run, &settings).results;
     assert_eq!((results.verdict, results.reports), (Verdict::Invalid, in_turn.collect()));
@@ -27,7 +28,8 @@ fn concurrent_checkers_report_in_their_order() {
 #[test]
 fn a_violation_that_needs_no_operations_survives_the_memory_budget() {
     for (other, violations) in [("", &[][..]), ("say n1 leads 1 : 1\nsay n2 leads 1 : 150", &["split-brain"])] {
-        let (events, mut text) = (events(100, other), Vec::new());
+        let events = events(100, other);
+        let mut text = Vec::new();
         events.iter().for_each(|event| jsonl::write(event, &mut text).unwrap());
         let packed = PackedRun::read(&mut &text[..], 4096).unwrap().unwrap();
         let examiner = Examiner::new(checkers());

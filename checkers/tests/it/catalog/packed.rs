@@ -20,7 +20,9 @@ fn history(seed: u64, model: &str) -> String {
         "priority-queue" => ("insert", "extract-min"),
         _ => ("enqueue", "dequeue"),
     };
-    let (mut text, mut items, mut open) = (String::new(), Vec::new(), [None; 4]);
+    let mut text = String::new();
+    let mut items = Vec::new();
+    let mut open = [None; 4];
     for step in 0..160 {
         let process = draw(0, step, 4) as usize;
         let Some(argument) = open[process].take() else {
@@ -54,7 +56,8 @@ fn history(seed: u64, model: &str) -> String {
             (None, 4) => Some(step),
             (None, _) => (next < items.len()).then(|| items.remove(next)),
         };
-        let (f, value) = (argument.map_or(take, |_| put), value.map_or("nil".into(), |value| value.to_string()));
+        let f = argument.map_or(take, |_| put);
+        let value = value.map_or("nil".into(), |value| value.to_string());
         writeln!(text, "{{:process {process}, :type {outcome}, :f :{f}, :value {value}}}").unwrap();
     }
     text
@@ -64,7 +67,8 @@ fn history(seed: u64, model: &str) -> String {
 fn packed_rows_give_the_reports_of_the_ordinary_checkers() {
     // Only long texts are packed.
     let padding = format!(";{}\n", " ".repeat(300 << 10)).repeat(2);
-    let (settings, mut compared) = (Settings::default(), BTreeSet::new());
+    let settings = Settings::default();
+    let mut compared = BTreeSet::new();
     for (seed, container) in (0..72).zip(["queue", "queue", "stack", "queue", "priority-queue"].into_iter().cycle()) {
         let text = history(seed, container);
         let packed = compact::read((text.clone() + &padding).as_bytes(), None, &Options::default()).unwrap();
@@ -87,7 +91,8 @@ fn packed_rows_give_the_reports_of_the_ordinary_checkers() {
 
 #[test]
 fn every_linearizability_model_examines_a_packed_run_like_its_operations() {
-    let (settings, mut verdicts) = (Settings::default(), BTreeSet::new());
+    let settings = Settings::default();
+    let mut verdicts = BTreeSet::new();
     for name in duress_synth::models() {
         let Some(model) = duress_linearizability::named(name) else { continue };
         let anomalies = duress_synth::anomalies(name).unwrap().into_iter().map(|(name, _)| Some(name.to_string()));
@@ -101,7 +106,8 @@ fn every_linearizability_model_examines_a_packed_run_like_its_operations() {
                 let kind = EventKind::Invoke(Invocation { process: Process(process), client: None, op });
                 events.insert(at, Event { time: events[at].time, kind });
             }
-            let (run, packed): (_, PackedRun) = (Run::new(&events, false).unwrap(), events.iter().cloned().collect());
+            let run = Run::new(&events, false).unwrap();
+            let packed: PackedRun = events.iter().cloned().collect();
             let examination = run_checker(model, RunView::packed(&packed).unwrap(), &settings);
             assert_eq!(examination, run_checker(model, &run, &settings), "{name}, seed {seed}");
             verdicts.insert(examination.verdict);

@@ -22,7 +22,9 @@ fn history(seed: u64) -> String {
         writeln!(text, "fault {} partition n1 | n2 n3 : {start} {}", fault + 1, start + draw(1, fault, 40)).unwrap();
     }
     for step in 0..30 {
-        let (key, value, start) = (["x", "y"][draw(2, step, 2) as usize], draw(3, step, 5), step * 10 + 1);
+        let key = ["x", "y"][draw(2, step, 2) as usize];
+        let value = draw(3, step, 5);
+        let start = step * 10 + 1;
         let (request, result) = match if step < 26 { draw(4, step, 3) } else { 0 } {
             0 => (format!("read {key}"), format!(" {value}")),
             1 => (format!("write {key} {value}"), String::new()),
@@ -94,12 +96,13 @@ fn definitions(run: &Run<'_>) -> Vec<(&'static str, Option<f64>)> {
 
 #[test]
 fn the_figures_of_a_run_follow_their_definitions() {
-    let (checkers, mut seen): ([&dyn Checker; 3], _) =
-        ([&SplitBrain, &Stats { min_ok: 1 }, &FaultsVerified], BTreeSet::new());
+    let checkers: [&dyn Checker; 3] = [&SplitBrain, &Stats { min_ok: 1 }, &FaultsVerified];
+    let mut seen = BTreeSet::new();
     for seed in 0..400 {
         let text = history(seed);
         let events = parse(&text);
-        let (run, packed): (_, PackedRun) = (Run::new(&events, false).unwrap(), events.iter().cloned().collect());
+        let run = Run::new(&events, false).unwrap();
+        let packed: PackedRun = events.iter().cloned().collect();
         for view in [RunView::from(&run), RunView::packed(&packed).unwrap()] {
             let reports = checkers.map(|checker| run_checker(checker, &view, &Settings::default()));
             for (name, expected) in definitions(&run) {

@@ -50,7 +50,8 @@ fn a_panic_is_the_harness_s_fault() {
 
 #[test]
 fn invalid_beats_unknown_beats_valid() {
-    let (valid, invalid) = (Report::valid("a", ""), Report::invalid("b", ""));
+    let valid = Report::valid("a", "");
+    let invalid = Report::invalid("b", "");
     let unknown = Report::unknown("c", Class::Unavailable, "");
     let all = |reports: &[&Report]| {
         let found = results(reports.iter().map(|r| Box::new(Fixed((*r).clone())) as Box<dyn Checker>).collect());
@@ -83,7 +84,8 @@ fn a_run_that_was_cut_short_is_never_valid() {
         let results = check_all(&Run::new(events, last_line_cut_off).unwrap(), &checkers, &Settings::default());
         (results.verdict, results.class)
     };
-    let (valid, invalid) = (Report::valid("fixed", ""), Report::invalid("fixed", ""));
+    let valid = Report::valid("fixed", "");
+    let invalid = Report::invalid("fixed", "");
     assert_eq!(found(&events, false, &valid), (Verdict::Valid, None));
     assert_eq!(found(&events, true, &valid), (Verdict::Unknown, Some(Class::Inconclusive)));
     assert_eq!(found(&interrupted, false, &valid), (Verdict::Unknown, Some(Class::Inconclusive)));

@@ -8,8 +8,11 @@ use duress_health::final_checks::FinalChecks;
 
 #[test]
 fn only_a_difference_or_a_definite_failure_is_a_violation() {
-    let (a, b, empty) = ((Some(true), "a"), (Some(true), "b"), (Some(true), ""));
-    let (failed, timed_out) = ((Some(false), "status 1"), (None, "timed out"));
+    let a = (Some(true), "a");
+    let b = (Some(true), "b");
+    let empty = (Some(true), "");
+    let failed = (Some(false), "status 1");
+    let timed_out = (None, "timed out");
     for (compares, replies, expected) in [
         (true, vec![a, a], Valid),
         (true, vec![a, timed_out, b], Invalid),

@@ -20,7 +20,9 @@ fn some_update_and_each_invoked_operation_must_succeed() {
     const ANY: &str = "an update of the register workload succeeds";
     const WRITE: &str = "`write` of the register workload succeeds";
     const CAS: &str = "`cas` of the register workload succeeds";
-    let (read, write, declined) = ("read r1 : ok 1", "write r1 1 : ok", "cas r1 5 6 : fail cas-mismatch");
+    let read = "read r1 : ok 1";
+    let write = "write r1 1 : ok";
+    let declined = "cas r1 5 6 : fail cas-mismatch";
     let cases: [(Vec<&str>, &[&str]); 7] = [
         (vec![read, write], &[]),
         (vec![read], &[ANY]),
@@ -34,7 +36,8 @@ fn some_update_and_each_invoked_operation_must_succeed() {
         let line = |(at, text): (usize, &&str)| format!("{at} c1/n1 {}\n", text.replace(':', &format!(": {at} {at}")));
         let history: String = operations.iter().enumerate().map(line).collect();
         let required = vec!["read", "write", "cas"];
-        let (functions, keys) = (required.iter().copied().map(Into::into).collect(), KeySpace::Numbered("r".into()));
+        let functions = required.iter().copied().map(Into::into).collect();
+        let keys = KeySpace::Numbered("r".into());
         let scope = WorkloadScope { workload: "register".into(), functions, keys, value_size: None };
         let decision = examine(Updates { scope, updates: vec!["write", "cas"], required }, &parse(&history));
         assert_eq!(unmet(&decision), expected, "{history}");

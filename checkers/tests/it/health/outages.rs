@@ -111,7 +111,8 @@ fn without_an_outage_there_is_no_mtbf() {
 /// One client that sends each request when the previous one has ended, for ten seconds. `latency` maps the time of an
 /// invocation to its latency.
 fn closed_loop(faults: &str, outcome: &str, latency: impl Fn(usize) -> usize) -> [f64; 3] {
-    let (mut text, mut at) = (format!("phase main : 0\n{faults}phase recovery : 10000\n"), 0);
+    let mut text = format!("phase main : 0\n{faults}phase recovery : 10000\n");
+    let mut at = 0;
     while at < 10_000 {
         text += &format!("1 c1/n1 write a 1 : {at} {} {outcome}\n", at + latency(at));
         at += latency(at) + 1;

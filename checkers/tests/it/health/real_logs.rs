@@ -156,7 +156,8 @@ fn node() {
         ("handled", Nothing("TypeError")),
         ("handled-rejection", Nothing("TypeError")),
     ];
-    let (program, node) = (Program::new("failures.js"), "NODE_PATH=/usr/share/nodejs node failures.js");
+    let program = Program::new("failures.js");
+    let node = "NODE_PATH=/usr/share/nodejs node failures.js";
     program.check(node, &["plain", "winston-json", "winston-colours"], &logged);
     program.check(
         node,

@@ -266,8 +266,8 @@ fn banks_keep_their_total() {
         let draws = draws(25, n);
         let odd = draws.below(&[1], 3);
         let history = history(&draws, 8, 3, |n, _| {
-            let (a, b) =
-                (draws.below(&[2, n], 11) as i64, draws.below(&[3, n], 9) as i64 - if odd == 2 { 3 } else { 0 });
+            let a = draws.below(&[2, n], 11) as i64;
+            let b = draws.below(&[3, n], 9) as i64 - if odd == 2 { 3 } else { 0 };
             let extra = i64::from(odd == 1 && draws.below(&[4, n], 4) == 0);
             let balances = [a, b, 20 - a - b + extra].into_iter().enumerate();
             let map = Value::map(balances.map(|(at, balance)| (Value::Int(at as i64), Value::Int(balance))).collect())
@@ -325,7 +325,8 @@ fn bank_bounds_matches_oracle() {
             ops_named(&history, "read").filter(|read| read.outcome == Outcome::Ok).all(|read| {
                 let Some(Value::Map(entries)) = &read.result else { return true };
                 let shown = entries[account as usize].1.as_int().unwrap();
-                let (mut low, mut high) = (first, first);
+                let mut low = first;
+                let mut high = first;
                 for transfer in ops_named(&history, "transfer").filter(|transfer| transfer.outcome != Outcome::Fail) {
                     let amount = moved(transfer, account);
                     let surely = transfer.outcome == Outcome::Ok && end(transfer) < read.invoked.index;

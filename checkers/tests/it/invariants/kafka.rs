@@ -77,7 +77,8 @@ fn polls_of_one_operation_are_contiguous() {
 fn sends_of_one_process_ascend_and_may_interleave_with_others() {
     let poll = "2 poll [[:poll]] -> ok [[:poll {:x [[0 :a] [1 :b] [2 :c]]}]]";
     let sends = |first: &str, rest: &str| format!("0 send {first}; {rest}; {poll}");
-    let (b, c) = ("send [[:send :x :b]] -> ok [[:send :x [1 :b]]]", "send [[:send :x :c]] -> ok [[:send :x [2 :c]]]");
+    let b = "send [[:send :x :b]] -> ok [[:send :x [1 :b]]]";
+    let c = "send [[:send :x :c]] -> ok [[:send :x [2 :c]]]";
     check(&sends("[[:send :x :a] [:send :x :c]] -> info", &format!("1 {b}")), Valid, &["int-send-skip"]);
     check(&sends("[[:send :x :b] [:send :x :a]] -> info", &format!("1 {c}")), Invalid, &["int-nonmonotonic-send"]);
     check(

@@ -116,7 +116,8 @@ fn rw_lock_matches_oracle() {
 
 #[test]
 fn mutex_fair_matches_oracle() {
-    let (mut tally, mut starved) = (Tally::default(), 0);
+    let mut tally = Tally::default();
+    let mut starved = 0;
     for n in 0..HISTORIES {
         let draws = draws(42, n);
         let history = locks(&draws, 2 + draws.below(&[0], 5), |_| Value::Nil);

@@ -113,7 +113,8 @@ fn sets_and_counters_agree_with_the_subsets_of_indeterminate_adds() {
         let adds = outcomes.iter().enumerate().map(|(at, end)| format!("{at} c1/n1 add {} : 1 2 {end}\n", 1 << at));
         let adds: String = adds.collect();
         let bits = |outcome| (0..5).filter(|at| outcomes[*at] == outcome).map(|at| 1 << at).sum::<u64>();
-        let (acknowledged, possible) = (bits("ok"), bits("ok") | bits("info"));
+        let acknowledged = bits("ok");
+        let possible = bits("ok") | bits("info");
         for applied in (0..32).filter(|applied| possible != 0 && applied & !possible == 0) {
             let check = |data, result: String| {
                 let history = format!("{adds}phase final : 5\n9 c1/n1 read : 6 7 ok {result}");

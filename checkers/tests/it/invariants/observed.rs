@@ -22,10 +22,12 @@ fn history(steps: &str) -> Vec<Event> {
     let mut push = |millis: u64, kind| events.push(Event { time: Time(millis * 1_000_000), kind });
     for (id, step) in format!("0 n1 restart; 0 n2 restart; {steps}").split(';').enumerate() {
         let words: Vec<&str> = step.split_whitespace().collect();
-        let (at, node) = (words[0].parse().unwrap(), || words[1].into());
+        let at = words[0].parse().unwrap();
+        let node = || words[1].into();
         let record = |values: Vec<(&str, &str)>, leads| {
             let has = |name| values.iter().any(|(other, _)| *other == name);
-            let (source, is_dropped) = (if has("polled") { "observe.0" } else { LOG_SOURCE }, has("dropped"));
+            let source = if has("polled") { "observe.0" } else { LOG_SOURCE };
+            let is_dropped = has("dropped");
             let numbers = &values.iter().filter(|_| has("json")).map(|&(name, _)| name.into()).collect::<Vec<_>>();
             let entry = if has("polled") { "observe.0" } else { "observe.1" };
             let values = &values.iter().map(|&(name, value)| (name.into(), value.into())).collect();
@@ -47,7 +49,9 @@ fn history(steps: &str) -> Vec<Event> {
             ["shard", name] => vec![Fact { node: node(), what: SHARD.into(), value: name.into() }],
             [kind, "for", length] => {
                 for (at, stage) in [(at, Stage::Start), (at + length.parse::<u64>().unwrap(), Stage::End)] {
-                    let (fault, what, hosts) = (id as u64, kind.to_owned(), vec![node()]);
+                    let fault = id as u64;
+                    let what = kind.to_owned();
+                    let hosts = vec![node()];
                     push(
                         at,
                         EventKind::Fault(FaultEvent { fault, stage, kind: kind.into(), what, hosts, links: vec![] }),
@@ -80,7 +84,8 @@ fn target(rule: &'static str) -> Opts {
 #[track_caller]
 fn assert_verdicts(target: &Opts, cases: &[(&str, Verdict)]) {
     for (steps, expected) in cases {
-        let (events, checkers) = (history(steps), checkers(target));
+        let events = history(steps);
+        let checkers = checkers(target);
         let [checker] = &checkers[..] else { panic!("expected one checker") };
         let report = checker.check(&Run::new(&events, false).unwrap(), &Settings::default());
         assert_eq!(report.verdict, *expected, "{steps}\n{report:#?}");
@@ -92,8 +97,10 @@ fn terms_go_back_only_with_an_excuse() {
     let restart = |before: &str, fault: &str, after: &str| {
         format!("{before}; 5000 n1 {fault} for 500; 5400 n1 start; 5450 n1 ready; {after}")
     };
-    let (held, recent) = ("100 n1 follower 7", "100 n1 follower 6; 4990 n1 follower 7");
-    let (sole, elected) = ("4990 n1 leader 7", "4990 n1 leader 7; 4991 n2 follower 7");
+    let held = "100 n1 follower 7";
+    let recent = "100 n1 follower 6; 4990 n1 follower 7";
+    let sole = "4990 n1 leader 7";
+    let elected = "4990 n1 leader 7; 4991 n2 follower 7";
     let cases = [
         ("1 n1 leader 7; 500 n1 follower 3; 501 n1 follower 8".into(), Invalid),
         ("1 n1 leader 7; 500 n2 follower 3; 600 n1 follower 0".into(), Valid),
@@ -228,7 +235,8 @@ fn json_numbers_are_ordered_like_floats() {
     };
     let rule = target("holds: a < b, covers: reporting");
     for case in 0..2_000 {
-        let (a, b) = (float(case, 0), float(case, 1));
+        let a = float(case, 0);
+        let b = float(case, 1);
         assert_verdicts(&rule, &[(&format!("1 n1 a={a} b={b:e} json=1"), if a < b { Valid } else { Invalid })]);
     }
 }

@@ -56,7 +56,8 @@ pub(crate) fn history(
     let mut all: Vec<Operation> = Vec::new();
     let mut slots: Vec<(u64, Option<usize>)> = (0..processes).map(|process| (process, None)).collect();
     let mut next_process = processes;
-    let (mut step, mut index) = (0, 0);
+    let mut step = 0;
+    let mut index = 0;
     while (all.len() as u64) < operations || slots.iter().any(|(_, open)| open.is_some()) {
         step += 1;
         let slot = draws.below(&[90, step], processes) as usize;

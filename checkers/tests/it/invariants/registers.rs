@@ -234,7 +234,8 @@ fn constraints(all: &[AppliedOp]) -> Vec<(&'static str, usize, usize)> {
             if all[a].process != all[b].process {
                 continue;
             }
-            let (wrote, read) = (all[a].write.is_some(), all[a].read.is_some());
+            let wrote = all[a].write.is_some();
+            let read = all[a].read.is_some();
             if a < b && wrote && all[b].read.is_some() {
                 constraints.push(("read-your-writes", a, shown(b)));
             }
@@ -318,7 +319,9 @@ fn k_atomic(history: &Imported, all: &[AppliedOp], k: usize, placed: &mut Vec<us
 
 #[test]
 fn staleness_matches_oracle() {
-    let (mut exact, mut stale, mut early) = (0, 0, 0);
+    let mut exact = 0;
+    let mut stale = 0;
+    let mut early = 0;
     for n in 0..HISTORIES {
         let draws = draws(5, n);
         let history = registers(&draws, 3 + draws.below(&[0], 5), 1, false);
@@ -350,7 +353,8 @@ fn staleness_matches_oracle() {
         let oldest = reads().filter_map(|read| Some(op(read).invoked.index - between(read).into_iter().min()?)).max();
         assert_eq!(report.metrics.get("stale_max_ms").map(|ms| *ms as u64), oldest, "{n}");
         let k = (1..).find(|k| k_atomic(&history, &all, *k, &mut Vec::new())).unwrap() as u64;
-        let (low, high) = (metric(&report, "k_at_least"), metric(&report, "k_at_most"));
+        let low = metric(&report, "k_at_least");
+        let high = metric(&report, "k_at_most");
         assert!(low <= k && k <= high, "{n}: {low} <= {k} <= {high}\n{all:?}");
         exact += u64::from(low == high);
         stale += u64::from(max_versions > 0);

@@ -10,7 +10,9 @@ fn check(model: &str, lines: &str) -> Report {
     let entry = |line: &str| {
         let mut tokens = line.trim().splitn(4, ' ');
         let mut token = || tokens.next().unwrap_or("nil");
-        let (process, kind, function) = (token(), token(), token());
+        let process = token();
+        let kind = token();
+        let function = token();
         format!("{{:process {process}, :type :{kind}, :f :{function}, :value {}}}\n", token())
     };
     let text: String = lines.trim().lines().map(entry).collect();
@@ -36,7 +38,9 @@ fn sequentially(operations: &str) -> String {
     let both = |line: &str| {
         let mut tokens = line.trim().splitn(3, ' ');
         let mut token = || tokens.next().unwrap_or("nil");
-        let (process, function, value) = (token(), token(), token());
+        let process = token();
+        let function = token();
+        let value = token();
         let argument = if function == "read" { "nil" } else { value };
         format!("{process} invoke {function} {argument}\n{process} ok {function} {value}\n")
     };

@@ -35,7 +35,8 @@ fn verdicts() {
     let concurrent = ALTERNATING.replace("1100 1110", "1100 1205");
     // n1 is last seen to lead at 1250 or later. Its last write may have been forwarded to n2.
     let late_poll = TWO_LEADERS.replace("n1 : 100 3000", "n1 : 100 1300\nsay n1 follows - : 2500");
-    let (one_shard, two_shards) = ("shard n1 x : 0\nshard n2 x : 0", "shard n1 x : 0\nshard n2 y : 0");
+    let one_shard = "shard n1 x : 0\nshard n2 x : 0";
+    let two_shards = "shard n1 x : 0\nshard n2 y : 0";
     let redirected = "4 c3/n3 write c 1 : 1000 1010 ok by n2";
     let same_term = "say n1 leads 1 : 0\nsay n2 leads 1 : 0";
     let unpolled = "say n1 leads - : 0\nsay n2 leads - : 0";

@@ -121,16 +121,21 @@ fn stores_compressed_files_and_pages() {
 #[test]
 fn conversion_preserves_verdicts_or_reports_losses() {
     let directory = tempfile::tempdir().unwrap();
-    let (json, text) = (directory.path().join("h.json"), directory.path().join("h.txt"));
-    let (json, text) = (json.to_str().unwrap(), text.to_str().unwrap());
+    let json = directory.path().join("h.json");
+    let text = directory.path().join("h.txt");
+    let json = json.to_str().unwrap();
+    let text = text.to_str().unwrap();
     assert!(run_with_input(&["convert", "-", json], STALE.as_bytes()).status.success());
     assert!(run_with_input(&["convert", json, text], b"").status.success());
     for path in [json, text] {
         assert_eq!(run_with_input(&["check", path], b"").status.code(), Some(1), "{path}");
     }
     let log = root().join("harness/input/formats/tests/data/valid/etcd.log");
-    let (edn, other) = (directory.path().join("h.edn"), directory.path().join("other.json"));
-    let (log, edn, file) = (log.to_str().unwrap(), edn.to_str().unwrap(), other.to_str().unwrap());
+    let edn = directory.path().join("h.edn");
+    let other = directory.path().join("other.json");
+    let log = log.to_str().unwrap();
+    let edn = edn.to_str().unwrap();
+    let file = other.to_str().unwrap();
     // EDN can state the history's conventions in a comment, which JSON cannot.
     assert!(run_with_input(&["convert", log, edn], b"").status.success());
     let [before, after] = [log, edn].map(|path| run_with_input(&["check", path], b"").status.code());
@@ -177,7 +182,8 @@ fn generated_histories_match_their_labels() {
 #[test]
 fn long_histories_have_consistent_results() {
     let folder = tempfile::tempdir().unwrap();
-    let (file, page) = (folder.path().join("h.edn"), folder.path().join("page.html"));
+    let file = folder.path().join("h.edn");
+    let page = folder.path().join("page.html");
     let on = |args: &[&str]| binary().args(args).arg(&file).output().unwrap();
     let stale = ["--anomaly", "stale-read", "--keys", "40", "--failed", "2%", "--indeterminate", "1%"];
     for (model, with, code) in [

@@ -61,12 +61,14 @@ fn a_skew_whose_holders_are_both_killed_is_undone() {
     in_pid_namespace(|| {
         let journal = tempfile::tempdir().unwrap();
         let journal = journal.path();
-        let (victim, other) = (sleeper(None), sleeper(None));
+        let victim = sleeper(None);
+        let other = sleeper(None);
         let hold = |process: &Running| {
             let mut command = with_journal(&["clock", &process.pid(), "--jump", "1h", "--for", "60s"], journal);
             start(command.stdout(Stdio::null()).stderr(Stdio::null()))
         };
-        let (doomed, healthy) = (hold(&victim), hold(&other));
+        let doomed = hold(&victim);
+        let healthy = hold(&other);
         for process in [&victim, &other] {
             wait_until("the clocks are skewed", || skewed(process, journal));
         }
@@ -110,7 +112,9 @@ fn processes_of_a_dead_controller_are_ended_and_no_others() {
         let of_dead = ProcessIdentity::from_pid(controller.0.id()).unwrap().to_string();
         drop(controller);
         let own = ProcessIdentity::current().unwrap().to_string();
-        let (mut left, mut working, mut foreign) = (sleeper(Some(&of_dead)), sleeper(Some(&own)), sleeper(None));
+        let mut left = sleeper(Some(&of_dead));
+        let mut working = sleeper(Some(&own));
+        let mut foreign = sleeper(None);
         let (code, text) = run_command(&["cleanup", "--dry-run"], journal.path());
         let line = format!("process {} (sleep 60)", left.pid());
         assert!(code == Some(0) && text.contains(&format!("would undo: {line}")), "{text}");

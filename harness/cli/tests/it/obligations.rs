@@ -14,8 +14,10 @@ fn run(workspace: &Workspace, changes: &[&str], format: &str) -> (i32, String) {
 
 #[test]
 fn each_unmet_obligation_is_named() {
-    let (down, needs_all) = ("faults=[{at: 0s, duration: 1990ms, kill: n3}]", "target.write_quorum=3");
-    let (paxos, only_reads) = ("target={kind: paxos, nodes: 5}", "workload={kind: counter, rate: 50, mix: {read: 1}}");
+    let down = "faults=[{at: 0s, duration: 1990ms, kill: n3}]";
+    let needs_all = "target.write_quorum=3";
+    let paxos = "target={kind: paxos, nodes: 5}";
+    let only_reads = "workload={kind: counter, rate: 50, mix: {read: 1}}";
     let wipe_during = |fault: &str, hosts: &str| {
         format!("faults=[{{at: 200ms, duration: 1s, {fault}: n1}}, {{at: 700ms, duration: 100ms, wipe: {hosts}}}]")
     };

@@ -78,7 +78,8 @@ fn no_option_replaces_a_file_of_the_user() {
 fn an_output_replaces_its_own_kind_and_no_other() {
     let here = workspace();
     for (number, line) in KINDS.iter().enumerate() {
-        let (file, line) = (format!("out{number}"), line.replace("OUT", &format!("out{number}")));
+        let file = format!("out{number}");
+        let line = line.replace("OUT", &format!("out{number}"));
         here.write(&file, "");
         let code = here.run(&line).0;
         assert!(code != 255 && here.path(&file).metadata().unwrap().len() > 0, "{line}");
@@ -136,7 +137,8 @@ fn an_output_replaces_no_input_no_stored_run_and_no_other_output() {
     let mut piped = here.command("convert - h.edn");
     assert_eq!(piped.stdin(File::open(here.path("h.edn")).unwrap()).output().unwrap().status.code(), Some(255));
 
-    let (history, page) = (format!("{RUN}/history.jsonl"), format!("{RUN}/report.html"));
+    let history = format!("{RUN}/history.jsonl");
+    let page = format!("{RUN}/report.html");
     assert_refused(&here, &format!("convert h.edn {history}"), &history, "a stored run");
     assert_refused(&here, &format!("check h.edn --html {page}"), &page, "a stored run");
     assert!(here.text("check h.edn --junit both --sarif both", 255).contains("also writes"));

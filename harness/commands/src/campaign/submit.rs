@@ -85,7 +85,8 @@ enum Sharded {
 pub(super) fn submit(args: &SubmitArgs) -> Result<(), Failure> {
     let missing = || Failure::Usage("add --engine slurm or --engine kubernetes".into());
     let kind = args.campaign.engine.ok_or_else(missing)?;
-    let (campaign, preflight) = (Campaign::new(&args.campaign.directory)?, preflight(args)?);
+    let campaign = Campaign::new(&args.campaign.directory)?;
+    let preflight = preflight(args)?;
     let mut record = Record::new(kind, args.pods.namespace.clone(), args.shards, args.command.clone());
     let engine = engine(args, &campaign, &record, &preflight)?;
     let SubmitArgs { parallelism, cpus, memory, retries, .. } = *args;

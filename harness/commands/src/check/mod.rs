@@ -80,7 +80,8 @@ pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Failure> {
         [path] => input::find(path)?,
         _ => Input::Merged(paths.iter().map(|path| input::find(path)).collect::<Result<_, _>>()?),
     };
-    let (allow_programs, options) = (options.allow_programs, options.resolve()?);
+    let allow_programs = options.allow_programs;
+    let options = options.resolve()?;
     if let Some(directory) = input.run_directory().filter(|_| options.models.is_empty()) {
         if !options.reading.columns.is_empty() {
             return Err(Failure::Usage(

@@ -55,7 +55,8 @@ pub(crate) fn reduce(args: &ReduceArgs) -> Result<ExitCode, Failure> {
     output::check(&[HISTORY.at(&args.output)], &[&input::file(&args.history)])?;
     let input = input::find(&args.history)?;
     let model = args.model.as_deref().map(model).transpose()?;
-    let (models, reading) = (model.iter().cloned().collect(), args.reading.options());
+    let models = model.iter().cloned().collect();
+    let reading = args.reading.options();
     let options = Options { models, reading, budget_time: Some(args.time), ..Options::default() };
     let read = read_unambiguous(&input, &options)?;
     let options = MinimizeOptions { model, time: args.time, keep_values: args.keep_values };

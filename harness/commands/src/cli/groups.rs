@@ -23,7 +23,8 @@ const GROUPS: [(&str, &[&str]); 9] = [
 
 /// The help template of the top-level command. The subcommands stay visible to completions and man pages.
 pub(super) fn help_template(command: &clap::Command) -> String {
-    let (header, literal) = (command.get_styles().get_header(), command.get_styles().get_literal());
+    let header = command.get_styles().get_header();
+    let literal = command.get_styles().get_literal();
     let row = |name: &str, description: &str| format!("  {literal}{name:<11}{literal:#}  {description}\n");
     let mut template = String::from("{about}\n\n{usage-heading} {usage}\n");
     for (heading, names) in GROUPS {

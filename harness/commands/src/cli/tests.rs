@@ -9,7 +9,8 @@ fn visible_commands() -> Vec<clap::Command> {
         let visible = command.get_subcommands().filter(|one| !one.is_hide_set() && one.get_name() != "help");
         visible.for_each(|one| collect(one, all));
     }
-    let (mut top, mut all) = (command().name("duress").bin_name("duress"), Vec::new());
+    let mut top = command().name("duress").bin_name("duress");
+    let mut all = Vec::new();
     top.build();
     collect(&top, &mut all);
     all

@@ -39,7 +39,8 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<ExitCode, Failure> {
     if tails.is_empty() {
         return Err(Failure::Usage(format!("no node is named {}", args.node.as_deref().unwrap_or_default())));
     }
-    let (several, mut last) = (tails.len() > 1, args.tail);
+    let several = tails.len() > 1;
+    let mut last = args.tail;
     let since = args.since.as_ref().map(|text| scenario::duration("--since", text)).transpose()?;
     // Lines start with a UTC timestamp, so string comparison orders them by time.
     let since = since.and_then(|since| std::time::SystemTime::now().checked_sub(since));

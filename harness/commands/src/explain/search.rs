@@ -91,7 +91,8 @@ fn find(pages: Pages, topic: &str) -> Option<(&'static str, &'static str)> {
         return Some(*page);
     }
     let plain = |text: &str| text.to_lowercase().replace(['-', '`', '*'], " ");
-    let (words, topic) = (plain(topic), topic.replace(' ', "-"));
+    let words = plain(topic);
+    let topic = topic.replace(' ', "-");
     let sections: Vec<_> =
         pages.iter().flat_map(|(name, text)| sections(text).into_iter().map(move |section| (*name, section))).collect();
     let matches = |text: &str| plain(text).contains(&words) || text.to_lowercase().contains(&topic);
@@ -106,7 +107,8 @@ fn find(pages: Pages, topic: &str) -> Option<(&'static str, &'static str)> {
 /// The sections of a page with their headings. Each extends to the next heading of the same or a higher level.
 fn sections(text: &'static str) -> Vec<(&'static str, &'static str)> {
     let mut headings: Vec<(usize, usize)> = Vec::new();
-    let (mut at, mut code) = (0, false);
+    let mut at = 0;
+    let mut code = false;
     for line in text.split_inclusive('\n') {
         code ^= line.starts_with("```");
         let level = line.bytes().take_while(|byte| *byte == b'#').count();

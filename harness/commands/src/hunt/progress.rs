@@ -145,7 +145,8 @@ fn report_slow_runs(folder: PathBuf, began: Instant) -> Ticker {
 
 /// Summarizes a cluster and its load, as in "3 nodes, 4 clients at 40/s".
 fn load(scenario: &Scenario) -> String {
-    let (nodes, workload) = (text::count(scenario.target.nodes().into(), "node"), &scenario.workload);
+    let nodes = text::count(scenario.target.nodes().into(), "node");
+    let workload = &scenario.workload;
     let rate = workload.rate().map(|rate| format!(" at {rate}/s")).unwrap_or_default();
     format!("{nodes}, {}{rate}", text::count(workload.concurrency().into(), "client"))
 }

@@ -35,7 +35,8 @@ pub(super) fn hunt(
     whole: HuntRequest,
     shard: Shard,
 ) -> Result<ExitCode, Failure> {
-    let (out, options) = (&args.scenario_args.out, &whole.options);
+    let out = &args.scenario_args.out;
+    let options = &whole.options;
     let inputs = Inputs::new("hunt")?
         .with_scenario(scenario, whole.source.as_deref())?
         .with_optional("--backend", whole.backend.as_ref())

@@ -214,7 +214,10 @@ impl TestArgs {
             json: self.json,
             ..ScenarioArgs::default()
         };
-        let (time, backend, pcap, reports) = (options.duration, self.backend.clone(), self.pcap, self.reports.clone());
+        let time = options.duration;
+        let backend = self.backend.clone();
+        let pcap = self.pcap;
+        let reports = self.reports.clone();
         let run = RunArgs {
             scenario_args,
             time,

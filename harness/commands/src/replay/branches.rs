@@ -47,7 +47,8 @@ fn label(point: &BranchPoint) -> String {
 pub(super) fn print(Branches { futures, points, certain }: &Branches) {
     println!("Share of {} that fail, from each moment:\n", text::count(*futures as usize, "random future"));
     for (index, point) in points.iter().enumerate() {
-        let (full, percent) = (point.failed * BAR_WIDTH / futures, point.failed * 100 / futures);
+        let full = point.failed * BAR_WIDTH / futures;
+        let percent = point.failed * 100 / futures;
         let bar = "#".repeat(full as usize) + &".".repeat((BAR_WIDTH - full) as usize);
         let marker = if *certain == Some(index) { '>' } else { ' ' };
         let label: String = label(point).chars().take(MAX_LABEL).collect();

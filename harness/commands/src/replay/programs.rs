@@ -63,7 +63,8 @@ fn options(args: &ReplayArgs, scenario: &Scenario) -> Result<SimulationOptions, 
 }
 
 pub(super) fn replay(repro: &ProgramRepro, args: &ReplayArgs) -> Result<ExitCode, Failure> {
-    let (scenario, options) = (&repro.scenario, options(args, &repro.scenario)?);
+    let scenario = &repro.scenario;
+    let options = options(args, &repro.scenario)?;
     let mut follow_up = FollowUp::requested(args, repro.checker.is_some())?;
     if args.search.is_none() && options.until_ns.is_none() && options.gdb.is_none() && repro.is_from_another_build() {
         follow_up.get_or_insert(FollowUp::search(SEARCH_AFTER_UPGRADE));
@@ -192,7 +193,8 @@ fn show_comparison(repro: &ProgramRepro, replay: &ProgramReplay, is_last: bool, 
     }
     println!("{cause}");
     if repro.checker.is_some() && replay.tally.reproduced == 0 && is_last {
-        let (name, file) = (program::name(), shell_path(&args.file));
+        let name = program::name();
+        let file = shell_path(&args.file);
         println!("To check whether the bug is gone: {name} replay {file} --allow-programs --check-fix");
     }
 }

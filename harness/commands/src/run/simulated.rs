@@ -38,7 +38,8 @@ pub(super) fn run(args: &RunArgs, scenario: &Scenario) -> Result<ExitCode, Failu
         println!("{}, simulated", describe(scenario));
     }
     let simulated = Arc::new(AtomicBool::new(false));
-    let (finished, unfinished) = (simulated.clone(), directory.clone());
+    let finished = simulated.clone();
+    let unfinished = directory.clone();
     signals::watch(move |_| {
         // After the simulation, ignore signals: the remaining work is short and yields a verdict.
         if !finished.load(Ordering::SeqCst) {
@@ -57,7 +58,8 @@ pub(super) fn run(args: &RunArgs, scenario: &Scenario) -> Result<ExitCode, Failu
     let ci_report = super::show(args, scenario, &directory, checked);
     let traced = reports::trace(checked, args.perfetto.as_deref());
     if !scenario_args.json {
-        let (seconds, events) = (run.stats.simulated.as_secs_f64(), text::count(run.stats.events as usize, "event"));
+        let seconds = run.stats.simulated.as_secs_f64();
+        let events = text::count(run.stats.events as usize, "event");
         println!("Simulated {seconds:.2} s in {events}; trace hash {:016x}", run.trace_hash);
     }
     outcome.require_completed()?;

@@ -184,7 +184,8 @@ impl<'a> Summary<'a> {
                 results.map(|one| row(&one.name, one.verdict, &one.outcome, &one.summary, one.seconds)).collect()
             }
             Payload::Matrix(matrix) => {
-                let (axes, cells) = (matrix.axes(), matrix.cells.iter());
+                let axes = matrix.axes();
+                let cells = matrix.cells.iter();
                 cells
                     .map(|(at, cell)| row(&name_at(&axes, *at), cell.verdict(), &cell.label, &cell.summary, 0.0))
                     .collect()
@@ -240,7 +241,8 @@ impl<'a> Summary<'a> {
 
     /// Writes the CI reports, and returns the exit code of the verdict.
     pub(crate) fn publish(&self, args: &ReportArgs, as_json: bool) -> ExitCode {
-        let (merged, (verdict, class)) = (&self.merged, self.merged.verdict());
+        let merged = &self.merged;
+        let (verdict, class) = self.merged.verdict();
         let run = |check: CiCheck| CiRun {
             name: merged.name.clone(),
             file: merged.name.clone(),
@@ -287,7 +289,8 @@ fn facts(hunt: &Totals) -> Vec<(String, String)> {
 }
 
 fn table(matrix: &MatrixResult) -> String {
-    let (axes, mut builder) = (matrix.axes(), Builder::default());
+    let axes = matrix.axes();
+    let mut builder = Builder::default();
     let headings = ["result", "read", "write", "outage", "runs"].map(String::from);
     builder.push_record(axes.iter().map(|axis| axis.name.clone()).chain(headings));
     for (position, cell) in &matrix.cells {

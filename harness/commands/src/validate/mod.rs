@@ -115,7 +115,8 @@ impl ValidateArgs {
             (_, Some(range)) => (duress_validate::boundary::max_trials(range), 3),
             _ => (workloads(self, scenario).len(), 5),
         };
-        let (jobs, each) = (self.backend.jobs(backend, scenario), real::run_time(backend, scenario));
+        let jobs = self.backend.jobs(backend, scenario);
+        let each = real::run_time(backend, scenario);
         let fitting = limit.map(|limit| (limit.div_duration_f64(each).floor() * jobs as f64) as u16);
         let runs = match fitting {
             Some(0) => {
@@ -125,7 +126,8 @@ impl ValidateArgs {
             Some(fitting) => fitting.min(self.runs.unwrap_or(MAX_RUNS)),
             None => self.runs.unwrap_or(default_runs),
         };
-        let (json, reports) = (self.scenario_args.json, !self.reports.no_report);
+        let json = self.scenario_args.json;
+        let reports = !self.reports.no_report;
         Ok(Some(RunPlan { backend, scenarios, runs, rounds, jobs, json, reports }))
     }
 }

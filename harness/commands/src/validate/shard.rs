@@ -42,7 +42,8 @@ pub(super) struct MatrixShard {
 
 impl MatrixShard {
     pub(super) fn open(args: &ValidateArgs, shard: Shard) -> Result<MatrixShard, Failure> {
-        let (axes, scenario_args) = (axes(args)?, &args.scenario_args);
+        let axes = axes(args)?;
+        let scenario_args = &args.scenario_args;
         let scenario = options::unseeded_scenario(scenario_args, args.duration.as_deref())?;
         let inputs = Inputs::new("validate")?
             .with_scenario(&scenario, scenario_args.scenario.as_deref())?

@@ -9,7 +9,8 @@ const BELL: u8 = 0x07;
 
 /// The text that a terminal would show.
 pub fn without_escapes(text: &str) -> Cow<'_, str> {
-    let (mut shown, mut rest) = (String::new(), text);
+    let mut shown = String::new();
+    let mut rest = text;
     while let Some(at) = memchr::memchr2(ESCAPE, SHIFT_IN, rest.as_bytes()) {
         shown += &rest[..at];
         rest = &rest[at + sequence_length(&rest.as_bytes()[at..])..];

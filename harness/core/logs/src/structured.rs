@@ -60,7 +60,8 @@ fn render(prefix: &str, mut fields: Fields) -> Decoded {
         let at = names.iter().find_map(|wanted| fields.iter().position(|(name, _)| name == wanted));
         at.map(|at| fields.remove(at).1).unwrap_or_default()
     };
-    let (level, message) = (level_name(&take(&LEVEL_NAMES)), take(&MESSAGE_NAMES));
+    let level = level_name(&take(&LEVEL_NAMES));
+    let message = take(&MESSAGE_NAMES);
     let (blocks, short): (Fields, Fields) = fields.into_iter().partition(|(_, value)| value.contains('\n'));
     let pairs = joined(short.iter().map(|(name, value)| format!("{name}={value}")), " ");
     let (inline, last) = if message.contains('\n') { ("", &*pairs) } else { (&*pairs, "") };
@@ -87,7 +88,8 @@ fn level_name(level: &str) -> String {
 
 /// The contents of the quoted string at the start of `text`, still escaped, and the text after it.
 pub(crate) fn quoted(text: &str, quote: u8) -> Option<(&str, &str)> {
-    let (body, mut at) = (text.strip_prefix(char::from(quote))?, 0);
+    let body = text.strip_prefix(char::from(quote))?;
+    let mut at = 0;
     loop {
         at += memchr::memchr2(quote, b'\\', body.as_bytes().get(at..)?)?;
         if body.as_bytes()[at] == quote {

@@ -43,7 +43,8 @@ impl TraceTracker {
 
     /// The state after a line, if it continues the record.
     fn continuation(self, text: &str) -> Option<State> {
-        let (is_indented, content) = (text.starts_with([' ', '\t']), text.trim_ascii_start());
+        let is_indented = text.starts_with([' ', '\t']);
+        let content = text.trim_ascii_start();
         let starts_with_any = |prefixes: &[&str]| prefixes.iter().any(|prefix| content.starts_with(prefix));
         match self.0 {
             state if content.is_empty() => Some(state),

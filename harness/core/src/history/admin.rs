@@ -143,7 +143,8 @@ impl FinalCheckResult {
                 Some(Value::Bool(flag)) => Some(*flag),
                 _ => None,
             };
-            let (compares, succeeded) = (flag("compares") == Some(true), flag("succeeded"));
+            let compares = flag("compares") == Some(true);
+            let succeeded = flag("succeeded");
             FinalCheckResult { node: node.clone(), name: text("name"), compares, succeeded, output: text("output") }
         };
         facts(events, FINAL_CHECK).map(read).collect()

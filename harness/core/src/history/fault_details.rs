@@ -272,7 +272,9 @@ mod tests {
             ("power-loss", "power-loss: n1 under the POSIX disk model", FaultDetails::of_power_loss(7, "posix")),
         ];
         for (kind, what, details) in cases {
-            let (kind, what, hosts) = (kind.into(), what.into(), vec!["n1".into()]);
+            let kind = kind.into();
+            let what = what.into();
+            let hosts = vec!["n1".into()];
             let event = FaultEvent { fault: 7, stage: Stage::Start, kind, what, hosts, links: Vec::new() };
             assert_eq!(details_of(EventKind::Fact(details.to_fact("n1".into()))), std::slice::from_ref(&details));
             assert_eq!(details_of(EventKind::Fault(event)), [details]);

@@ -83,7 +83,8 @@ fn for_each_line(
     mut visit: impl FnMut(usize, &[u8]) -> Result<(), ReadError>,
 ) -> Result<bool, ReadError> {
     // Only a line that spans two buffers is copied.
-    let (mut start, mut line) = (Vec::new(), 1);
+    let mut start = Vec::new();
+    let mut line = 1;
     loop {
         let buffer = match from.fill_buf() {
             Ok([]) => return Ok(!start.is_empty()),

@@ -165,7 +165,8 @@ fn capitalize(text: &str) -> String {
 /// Replaces the text between `<!-- begin generated: NAME -->` and `<!-- end generated: NAME -->`. `None` if a marker is
 /// missing.
 pub fn replace_generated(text: &str, name: &str, with: &str) -> Option<String> {
-    let (begin, end) = (format!("<!-- begin generated: {name} -->\n"), format!("<!-- end generated: {name} -->"));
+    let begin = format!("<!-- begin generated: {name} -->\n");
+    let end = format!("<!-- end generated: {name} -->");
     let (before, rest) = text.split_once(&begin)?;
     let (_, after) = rest.split_once(&end)?;
     Some(format!("{before}{begin}\n{}\n\n{end}{after}", with.trim()))

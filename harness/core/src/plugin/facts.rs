@@ -137,7 +137,8 @@ impl Group {
     /// The nodes that serve clients: `n1`, `n2`, …; the option [`nodes`](crate::plugin::Opt::nodes) counts
     /// them.
     pub fn servers(count: u16) -> Group {
-        let (name, prefix) = (SmolStr::new_static("servers"), SmolStr::new_static("n"));
+        let name = SmolStr::new_static("servers");
+        let prefix = SmolStr::new_static("n");
         Group { name, prefix, count, serves: true, option: Some("nodes") }
     }
 

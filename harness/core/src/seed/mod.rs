@@ -103,7 +103,8 @@ impl Decision {
     ///
     /// Uses `libm`, so the result is the same on every platform.
     pub fn normal(self) -> f64 {
-        let (radius, angle) = ((self.0 >> 32) as f64 + 1.0, (self.0 & 0xffff_ffff) as f64);
+        let radius = (self.0 >> 32) as f64 + 1.0;
+        let angle = (self.0 & 0xffff_ffff) as f64;
         let scale = 1.0 / (1u64 << 32) as f64;
         (-2.0 * libm::log(radius * scale)).sqrt() * libm::cos(std::f64::consts::TAU * angle * scale)
     }
@@ -141,7 +142,8 @@ mod tests {
     fn decisions_are_pinned() {
         // A change here changes what every stored seed means. The values are those of another
         // implementation of XXH3 (Python's xxhash), of the words' little-endian bytes.
-        let (short, long): (Vec<u64>, Vec<u64>) = ((0..8).collect(), (0..40).collect());
+        let short: Vec<u64> = (0..8).collect();
+        let long: Vec<u64> = (0..40).collect();
         for (seed, key, bits) in [
             (0, &[][..], 0x2d06_8005_38d3_94c2),
             (1, &[1, 2], 0xfb54_cb63_22be_3888),
@@ -255,7 +257,8 @@ mod tests {
         // The distribution function by Simpson's rule, from -8.
         let density = |x: f64| (-x * x / 2.0).exp() / std::f64::consts::TAU.sqrt();
         let normal = |x: f64| {
-            let (steps, width) = (400, (x + 8.0) / 400.0);
+            let steps = 400;
+            let width = (x + 8.0) / 400.0;
             let weight = |i: i32| if i == 0 || i == steps { 1.0 } else { f64::from(2 + 2 * (i % 2)) };
             (0..=steps).map(|i| weight(i) * density(-8.0 + width * f64::from(i))).sum::<f64>() * width / 3.0
         };

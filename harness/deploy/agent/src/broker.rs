@@ -70,15 +70,18 @@ impl Broker {
             cleaner: spawn_cleaner(&directory).ok(),
             launchers: Arc::default(),
         });
-        let (stopping, running, launchers) =
-            (broker.stopping.clone(), broker.running.clone(), broker.launchers.clone());
+        let stopping = broker.stopping.clone();
+        let running = broker.running.clone();
+        let launchers = broker.launchers.clone();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 if stopping.load(Ordering::SeqCst) {
                     return;
                 }
-                let (directory, stopping, running, launchers) =
-                    (directory.clone(), stopping.clone(), running.clone(), launchers.clone());
+                let directory = directory.clone();
+                let stopping = stopping.clone();
+                let running = running.clone();
+                let launchers = launchers.clone();
                 running.fetch_add(1, Ordering::SeqCst);
                 thread::spawn(move || {
                     serve(stream, &directory, &stopping, &launchers);
@@ -212,7 +215,8 @@ fn serve(mut stream: UnixStream, directory: &Path, stopping: &AtomicBool, launch
 /// Reads the request line, without consuming any byte after it.
 fn read_request(stream: &mut UnixStream) -> Result<LaunchRequest, String> {
     const MAX_REQUEST_BYTES: usize = 1 << 20;
-    let (mut line, mut byte) = (Vec::new(), [0]);
+    let mut line = Vec::new();
+    let mut byte = [0];
     while line.len() < MAX_REQUEST_BYTES {
         stream.read_exact(&mut byte).map_err(|e| e.to_string())?;
         if byte[0] == b'\n' {

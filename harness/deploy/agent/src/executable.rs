@@ -87,7 +87,8 @@ impl ExecutableBundle {
             && let Some((header, _)) = interpreter(program)
         {
             let path = format!("{directory}/{LOADER}\0");
-            let (offset, length) = (offset_of!(ProgramHeader, p_offset), offset_of!(ProgramHeader, p_filesz));
+            let offset = offset_of!(ProgramHeader, p_offset);
+            let length = offset_of!(ProgramHeader, p_filesz);
             for (field, number) in [(offset, program.len()), (length, path.len())] {
                 program[header + field..][..8].copy_from_slice(&(number as u64).to_le_bytes());
             }

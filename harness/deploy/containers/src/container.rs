@@ -63,7 +63,8 @@ impl Container {
     }
 
     fn create(directory: &Path, host: &str, pinned: &PinnedImage, runtime: Runtime<'_>) -> io::Result<Container> {
-        let (state, folder) = (Path::new(STATE).join("hosts").join(host), directory.join("nodes").join(host));
+        let state = Path::new(STATE).join("hosts").join(host);
+        let folder = directory.join("nodes").join(host);
         for parent in ["nodes", "actions"] {
             let below_root: PathBuf = directory.join(parent).join(host).iter().skip(1).collect();
             fs::create_dir_all(state.join("mount-points").join(below_root))?;
@@ -77,7 +78,8 @@ impl Container {
             let image = UnpackedImage::in_cache(runtime.cache, &pinned.digest);
             let environment = environment(host, &image, runtime)?;
             let (logs, working_dir, program) = Default::default();
-            let (state, folder) = (state.clone(), folder.clone());
+            let state = state.clone();
+            let folder = folder.clone();
             io::Result::Ok(Entry { state, image, folder, logs, environment, working_dir, program })
         };
         Ok(Container {
@@ -150,7 +152,8 @@ fn environment(host: &str, image: &UnpackedImage, runtime: Runtime<'_>) -> io::R
 
 /// Creates `/dev` and the volume that all containers share.
 fn create_shared_files() -> io::Result<()> {
-    let (state, devices) = (Path::new(STATE), Path::new(STATE).join("dev"));
+    let state = Path::new(STATE);
+    let devices = Path::new(STATE).join("dev");
     fs::create_dir_all(state)?;
     mount_tmpfs(state)?;
     fs::create_dir(state.join("shared"))?;

@@ -146,7 +146,8 @@ impl Entry {
     fn change_root(&self) -> io::Result<()> {
         unshare(CloneFlags::CLONE_NEWNS)?;
         mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?;
-        let (folder, logs) = (self.folder.canonicalize()?, self.logs.canonicalize()?);
+        let folder = self.folder.canonicalize()?;
+        let logs = self.logs.canonicalize()?;
         env::set_current_dir(self.state.join("root"))?;
         nix::unistd::pivot_root(".", relative(MACHINE))?;
         // From here on, the image's symbolic links resolve inside it.

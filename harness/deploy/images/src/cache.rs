@@ -125,7 +125,8 @@ impl Cache {
     ) -> io::Result<Digest> {
         let id = digest(config);
         create_once(&self.image(&id).0, has_current_index, |directory| {
-            let (mut tree, mut size) = (Tree::new(), Size::default());
+            let mut tree = Tree::new();
+            let mut size = Size::default();
             for (number, layer) in parse::<Config>("the configuration", config)?.rootfs.diff_ids.iter().enumerate() {
                 let path = self.directory.join("layers").join(layer.hex());
                 let applied =
@@ -167,7 +168,8 @@ fn create_once(
     is_usable: fn(&Path) -> bool,
     fill: impl FnOnce(&Path) -> io::Result<()>,
 ) -> io::Result<()> {
-    let (lock, partial) = (File::create(path.with_extension("lock"))?, path.with_extension("partial"));
+    let lock = File::create(path.with_extension("lock"))?;
+    let partial = path.with_extension("partial");
     lock.lock()?;
     if is_usable(path) {
         return Ok(());

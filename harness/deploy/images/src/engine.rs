@@ -138,7 +138,8 @@ pub fn provide_in_engine(engine: &str, spec: &ContainerSpec) -> io::Result<()> {
 pub fn name_in_engine(engine: &str, image: &str) -> io::Result<String> {
     let ImageName::File(path, name) = ImageName::parse(image) else { return Ok(image.into()) };
     let source = files::open(path, name)?;
-    let (tag, config) = (format!("duress-image:{}", source.id().hex()), format!("{}.json", source.id().hex()));
+    let tag = format!("duress-image:{}", source.id().hex());
+    let config = format!("{}.json", source.id().hex());
     if Engine(engine.into()).id(&tag).is_some() {
         return Ok(tag);
     }

@@ -106,8 +106,10 @@ impl Files {
                 Hashed::new(decompressed(std::mem::replace(&mut file, tempfile::tempfile()?))?, MAX_IMAGE_BYTES);
             io::copy(&mut content, &mut file).and_then(|_| file.rewind())?;
         }
-        let (mut members, mut links) = (BTreeMap::new(), Vec::new());
-        let (allowance, mut name_bytes) = (Cell::new(MAX_HEADER_BYTES), 0);
+        let mut members = BTreeMap::new();
+        let mut links = Vec::new();
+        let allowance = Cell::new(MAX_HEADER_BYTES);
+        let mut name_bytes = 0;
         let mut archive = tar::Archive::new(Rationed { input: &file, allowance: &allowance });
         for (count, entry) in archive.entries_with_seek()?.enumerate() {
             let entry = match entry {
@@ -121,7 +123,8 @@ impl Files {
                 let names = MAX_NAME_BYTES >> 20;
                 return Err(over_limit(format!("the archive has over {MAX_MEMBERS} members or {names} MiB of names")));
             }
-            let (path, start) = (normalized(&entry.path()?), entry.raw_file_position());
+            let path = normalized(&entry.path()?);
+            let start = entry.raw_file_position();
             match entry.link_name()? {
                 // Docker stores a repeated layer as a link.
                 Some(target) => links.push((normalized(&path.with_file_name(&*target)), path)),

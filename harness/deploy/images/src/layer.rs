@@ -92,7 +92,8 @@ impl Size {
             _ => {}
         }
         if self.entries > MAX_ENTRIES || self.name_bytes > MAX_NAME_BYTES || self.bytes > MAX_IMAGE_BYTES {
-            let (size, names) = (MAX_IMAGE_BYTES >> 30, MAX_NAME_BYTES >> 20);
+            let size = MAX_IMAGE_BYTES >> 30;
+            let names = MAX_NAME_BYTES >> 20;
             let limits = format!("{size} GiB, {MAX_ENTRIES} files and {names} MiB of names");
             return Err(over_limit(format!("the image exceeds the limits of {limits}")));
         }
@@ -111,7 +112,8 @@ pub(crate) fn entries(directory: &Path) -> io::Result<Vec<Entry>> {
 
 /// Unpacks a tar stream into an empty directory. `size` is that of the layers below.
 pub(crate) fn unpack(input: &mut dyn Read, directory: &Path, mut size: Size) -> io::Result<()> {
-    let (allowance, mut entries) = (Cell::new(MAX_HEADER_BYTES), Vec::new());
+    let allowance = Cell::new(MAX_HEADER_BYTES);
+    let mut entries = Vec::new();
     for member in tar::Archive::new(Rationed { input, allowance: &allowance }).entries()? {
         let mut member = member?;
         let Some(entry) = describe(&member)? else { continue };
@@ -135,7 +137,8 @@ pub(crate) fn unpack(input: &mut dyn Read, directory: &Path, mut size: Size) -> 
 }
 
 fn describe(member: &tar::Entry<'_, impl Read>) -> io::Result<Option<Entry>> {
-    let (header, path) = (member.header(), Name::new(&member.path_bytes()));
+    let header = member.header();
+    let path = Name::new(&member.path_bytes());
     let target = || Name::new(&member.link_name_bytes().unwrap_or_default());
     let kind = match header.entry_type() {
         EntryType::Directory => Kind::Directory,
@@ -152,6 +155,7 @@ fn describe(member: &tar::Entry<'_, impl Read>) -> io::Result<Option<Entry>> {
     };
     // Go's reader, which the engines use, takes a blank field as zero.
     let number = |field: io::Result<u64>| u32::try_from(field.unwrap_or(0)).unwrap_or(u32::MAX - 1);
-    let (mode, owner) = (header.mode().unwrap_or(0) & 0o7777, [header.uid(), header.gid()].map(number));
+    let mode = header.mode().unwrap_or(0) & 0o7777;
+    let owner = [header.uid(), header.gid()].map(number);
     Ok(Some(Entry { path, kind, attributes: Attributes { mode, owner, modified: number(header.mtime()) } }))
 }

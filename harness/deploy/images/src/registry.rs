@@ -156,7 +156,9 @@ impl Registry {
 
     /// Requests a path of the repository from a byte offset on. Waits while the registry is busy or unreachable.
     fn get(&self, path: &str, offset: u64) -> io::Result<Response> {
-        let (registry, mut attempt, mut has_new_token) = (self.image.registry(), 1, false);
+        let registry = self.image.registry();
+        let mut attempt = 1;
+        let mut has_new_token = false;
         loop {
             let mut pause = FIRST_PAUSE * 2_u32.pow(attempt - 1);
             let problem = match self.send(path, offset) {

@@ -74,9 +74,11 @@ fn write_archive(mut config: Value, layers: Vec<File>, archive: &Path) -> io::Re
         header.set_size(length);
         builder.append_data(&mut header, name, contents)
     };
-    let (mut names, mut digests) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut digests = Vec::new();
     for mut layer in layers {
-        let (name, length) = (format!("layer-{}.tar", names.len() + 1), layer.metadata()?.len());
+        let name = format!("layer-{}.tar", names.len() + 1);
+        let length = layer.metadata()?.len();
         layer.rewind()?;
         let mut hashed = Hashed::new(layer, MAX_IMAGE_BYTES);
         add(&name, length, &mut hashed)?;

@@ -17,8 +17,8 @@ use crate::stream::digest;
 fn layer(entries: &[(EntryType, &str, &str)]) -> Vec<u8> {
     let mut archive = tar::Builder::new(Vec::new());
     for &(kind, path, text) in entries {
-        let (mut header, (target, content)) =
-            (tar::Header::new_gnu(), if matches!(kind, Link | Symlink) { (text, "") } else { ("", text) });
+        let mut header = tar::Header::new_gnu();
+        let (target, content) = if matches!(kind, Link | Symlink) { (text, "") } else { ("", text) };
         header.as_old_mut().name[..path.len()].copy_from_slice(path.as_bytes());
         header.as_old_mut().linkname[..target.len()].copy_from_slice(target.as_bytes());
         header.set_entry_type(kind);
@@ -44,7 +44,8 @@ impl Fixture {
 
     /// Writes an OCI layout, and returns its files.
     fn write(&self, layers: &[Vec<u8>]) -> Vec<PathBuf> {
-        let (blobs, mut files) = (self.path("layout/blobs/sha256"), Vec::new());
+        let blobs = self.path("layout/blobs/sha256");
+        let mut files = Vec::new();
         fs::create_dir_all(&blobs).unwrap();
         let mut store = |bytes: &[u8]| {
             files.push(blobs.join(digest(bytes).hex()));
@@ -86,7 +87,8 @@ fn names(directory: &Path) -> Vec<String> {
 #[test]
 fn no_entry_reaches_a_file_outside_the_image() {
     let fixture = Fixture::new();
-    let (outside, long) = (fixture.path("outside").display().to_string(), "x".repeat(2 << 20));
+    let outside = fixture.path("outside").display().to_string();
+    let long = "x".repeat(2 << 20);
     let secret = format!("{outside}/secret");
     fs::create_dir(&outside).and_then(|()| fs::write(&secret, "secret")).unwrap();
     for (entries, error) in [
@@ -142,7 +144,8 @@ fn every_damaged_blob_is_refused_and_leaves_the_cache_usable() {
 
 #[test]
 fn a_layer_is_unpacked_once_despite_leftovers_concurrent_users_and_a_copy() {
-    let (fixture, base) = (Fixture::new(), layer(&[(Directory, "read-only", ""), (Regular, "read-only/a", "x")]));
+    let fixture = Fixture::new();
+    let base = layer(&[(Directory, "read-only", ""), (Regular, "read-only/a", "x")]);
     let files = fixture.write(std::slice::from_ref(&base));
     let user = Cache::open(&fixture.path("cache")).unwrap();
     fs::create_dir_all(fixture.path(&format!("cache/layers/{}.partial/1", digest(&base).hex()))).unwrap();

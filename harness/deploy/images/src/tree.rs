@@ -82,7 +82,8 @@ impl Tree {
     /// Finds or creates a directory. Symbolic links are followed as if the tree were the whole file system.
     fn directory(&mut self, names: &[&[u8]]) -> io::Result<usize> {
         let mut pending: Vec<Vec<u8>> = names.iter().rev().map(|name| name.to_vec()).collect();
-        let (mut ancestors, mut links) = (Vec::new(), 0);
+        let mut ancestors = Vec::new();
+        let mut links = 0;
         while let Some(name) = pending.pop() {
             let at = ancestors.last().copied().unwrap_or(ROOT);
             match (&name[..], self.children(at).get(&name).copied()) {
@@ -187,7 +188,9 @@ impl Tree {
     /// has created, so no link is ever followed.
     pub(crate) fn write(mut self, image: &UnpackedImage) -> io::Result<()> {
         self.add_engine_files()?;
-        let (mut pending, mut directories, mut index) = (vec![(image.root(), ROOT)], Vec::new(), BTreeMap::new());
+        let mut pending = vec![(image.root(), ROOT)];
+        let mut directories = Vec::new();
+        let mut index = BTreeMap::new();
         while let Some((path, node)) = pending.pop() {
             let (content, attributes) = &self.nodes[node];
             match content {

@@ -14,7 +14,9 @@ use duress_simulated::sandbox::{self, RelocatedScenario, Sandbox};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let (mut rest, mut seed, mut options) = (args.as_slice(), 1, SimulationOptions::default());
+    let mut rest = args.as_slice();
+    let mut seed = 1;
+    let mut options = SimulationOptions::default();
     let (directory, command) = loop {
         match rest {
             [flag, value, tail @ ..] if flag == "--seed" => (seed, rest) = (value.parse()?, tail),
@@ -37,7 +39,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let status = sandbox::enter(&os_strings(&args))?.wait()?;
     let SimulationRecord { trace_hash, stops, virtual_ns, cpu_ns, aborted, .. } =
         serde_json::from_slice(&fs::read(directory.join(RECORD_FILE))?)?;
-    let (virtual_s, cpu_s) = (virtual_ns as f64 / 1e9, cpu_ns as f64 / 1e9);
+    let virtual_s = virtual_ns as f64 / 1e9;
+    let cpu_s = cpu_ns as f64 / 1e9;
     let end = aborted.map_or(status.to_string(), |reason| format!("aborted: {reason}"));
     println!("trace {trace_hash}, {stops} stops, {virtual_s:.3} virtual s, {cpu_s:.3} CPU s, {end}");
     std::process::exit(status.code().unwrap_or(1))

@@ -45,7 +45,8 @@ impl Logs {
                     && !self.open.contains_key(&source)
                     && entry.file_type()?.is_file()
                 {
-                    let (file, status) = (File::open(entry.path())?, entry.metadata()?);
+                    let file = File::open(entry.path())?;
+                    let status = entry.metadata()?;
                     let inode = Inode { device: status.dev(), number: status.ino() };
                     self.open.insert(
                         source,
@@ -105,7 +106,8 @@ impl Log {
 }
 
 fn source(node: &OsStr, file: &OsStr) -> Option<String> {
-    let (node, file) = (node.to_str()?, file.to_str()?);
+    let node = node.to_str()?;
+    let file = file.to_str()?;
     match file.strip_suffix(".log") {
         Some(sidecar) => {
             (!IGNORED.contains(&sidecar) && Writer::of_file(file).is_none()).then(|| format!("{node}/{sidecar}"))

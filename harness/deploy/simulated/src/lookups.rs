@@ -61,7 +61,8 @@ impl Lookups {
     }
 
     fn record(&mut self, path: &Path, usage: Use) {
-        let (name, is_in_run) = (path.to_string_lossy(), path.starts_with(RUN_DIRECTORY));
+        let name = path.to_string_lossy();
+        let is_in_run = path.starts_with(RUN_DIRECTORY);
         let has_room = self.paths.len() < MAX_PATHS && !(is_in_run && self.paths_in_run >= MAX_PATHS_IN_RUN);
         if let Some(earlier) = self.paths.get_mut(&*name) {
             *earlier = usage.max(*earlier);

@@ -17,7 +17,8 @@ pub(crate) fn fold_output(hash: u64, directory: &Path) -> io::Result<u64> {
     let is_log = |path: &PathBuf| path.ends_with("log") || path.extension().is_some_and(|extension| extension == "log");
     let hosts = ["clients", "nodes"].into_iter().flat_map(|group| list(directory.join(group)));
     let files: BTreeSet<PathBuf> = hosts.flat_map(list).filter(is_log).chain([directory.join(HISTORY_FILE)]).collect();
-    let (mut hasher, mut buffer) = (Xxh3::with_seed(hash), vec![0; 64 << 10]);
+    let mut hasher = Xxh3::with_seed(hash);
+    let mut buffer = vec![0; 64 << 10];
     for path in files {
         let Some(size) = path.symlink_metadata().ok().filter(fs::Metadata::is_file).map(|file| file.len()) else {
             continue;

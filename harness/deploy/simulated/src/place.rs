@@ -28,7 +28,8 @@ impl<'a> Place<'a> {
     pub(crate) fn parse(text: &'a str) -> Option<Place<'a>> {
         let (file, numbers) = text.rsplit_once("+0x")?;
         let (offset, checksum) = numbers.split_once('@')?;
-        let (offset, checksum) = (u64::from_str_radix(offset, 16).ok()?, u32::from_str_radix(checksum, 16).ok()?);
+        let offset = u64::from_str_radix(offset, 16).ok()?;
+        let checksum = u32::from_str_radix(checksum, 16).ok()?;
         Some(Place { file, offset, checksum })
     }
 

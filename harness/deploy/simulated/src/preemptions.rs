@@ -78,7 +78,8 @@ impl Point {
 
     /// Counts the execution of an instruction, if the point has it. Returns the time for which its thread is held.
     fn count(&mut self, cx: &Context, tid: Tid, address: u64) -> Option<Nanos> {
-        let (host, sites) = (cx.host(tid), *self.breakpoints.get(&cx.pid(tid)?)?.get(&address)?);
+        let host = cx.host(tid);
+        let sites = *self.breakpoints.get(&cx.pid(tid)?)?.get(&address)?;
         let executions = self.executions.get_mut(&host)?;
         *executions += 1;
         self.counts.executions += 1;
@@ -171,7 +172,8 @@ impl Subsystem for Preemptions {
     }
 
     fn preempts(&mut self, cx: &mut Context, tid: Tid) -> Option<Nanos> {
-        let (pid, address) = (cx.pid(tid)?, cx.registers(tid).rip);
+        let pid = cx.pid(tid)?;
+        let address = cx.registers(tid).rip;
         let mut hold = None;
         for point in self.points.values_mut() {
             hold = hold.max(point.count(cx, tid, address));

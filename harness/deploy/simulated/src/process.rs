@@ -125,8 +125,10 @@ impl Process for SimulatedProcess {
     }
 
     fn watch(&self, duration: Duration) -> ProcessActivity {
-        let (began, cpu_before) = (Instant::now(), self.cpu_time());
-        let (mut samples, mut stopped) = (0_u32, 0_u32);
+        let began = Instant::now();
+        let cpu_before = self.cpu_time();
+        let mut samples = 0_u32;
+        let mut stopped = 0_u32;
         while samples == 0 || began.elapsed() < duration {
             samples += 1;
             stopped += u32::from(self.state() == ProcessState::Stopped);

@@ -104,7 +104,8 @@ fn opens_for_writing(call: &Call) -> bool {
 /// Whether a socket address is that of another host.
 fn is_remote(cx: &Context, call: &Call, address: u64) -> bool {
     let Ok(bytes) = cx.get::<[u8; 8]>(call.tid, address) else { return false };
-    let (family, first_octet) = (i32::from(u16::from_ne_bytes([bytes[0], bytes[1]])), bytes[4]);
+    let family = i32::from(u16::from_ne_bytes([bytes[0], bytes[1]]));
+    let first_octet = bytes[4];
     family == libc::AF_INET && ![0, 127].contains(&first_octet)
 }
 

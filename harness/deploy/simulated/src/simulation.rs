@@ -124,7 +124,9 @@ pub fn simulate(
     // The file exists with and without the option, so that descriptor and inode numbers do not depend on it.
     let stops = File::create(directory.join(STOPS_FILE))?;
     let (trace, _unused) = if options.stops { (Some(stops), None) } else { (None, Some(stops)) };
-    let (args, env, shim) = (args.into(), sandbox.environment(), !options.is_isolated() && options.gdb.is_none());
+    let args = args.into();
+    let env = sandbox.environment();
+    let shim = !options.is_isolated() && options.gdb.is_none();
     let config = Config { args, env, seed, cpus: sandbox.cpus, trace, shim, ..Config::new(program) };
     let report = duress_supervisor::run(config, subsystems)?;
     if !options.stops {

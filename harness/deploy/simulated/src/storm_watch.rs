@@ -105,7 +105,8 @@ impl StormWatch {
     /// The storm, if there is one.
     fn storm(&mut self, now: Point) -> Option<Abort> {
         let healthy = self.healthy_rate.filter(|_| self.active_faults.is_empty())?;
-        let (duration, rate) = (now.time - self.calm.time, healthy.saturating_mul(HEALTHY_MULTIPLE).max(MIN_RATE));
+        let duration = now.time - self.calm.time;
+        let rate = healthy.saturating_mul(HEALTHY_MULTIPLE).max(MIN_RATE);
         let tolerated = rate.saturating_mul(duration / 1_000) / 1_000_000 + self.operations * STOPS_PER_OPERATION;
         let excess = (now.stops - self.calm.stops).saturating_sub(tolerated);
         if excess == 0 {

@@ -139,8 +139,10 @@ impl Traps {
     fn set(&mut self, cx: &mut Context, trap: Trap, function: Option<String>) -> Result<(), Error> {
         let Trap { id, hosts, event, nth } = trap;
         let files = if let ProgramEvent::Disk { files, .. } = &event { Some(glob::Pattern::new(files)) } else { None };
-        let (hosts, files) = (hosts.iter().filter_map(|name| self.origin.host(name)), files.transpose());
-        let (hosts, files) = (hosts.collect(), files.map_err(Error::failed)?);
+        let hosts = hosts.iter().filter_map(|name| self.origin.host(name));
+        let files = files.transpose();
+        let hosts = hosts.collect();
+        let files = files.map_err(Error::failed)?;
         let mut trap =
             SetTrap { hosts, event, files, function, calls: 0, left: nth, caller: None, breakpoints: BTreeMap::new() };
         cx.processes().into_iter().for_each(|pid| trap.insert_breakpoints(cx, pid, &mut self.callers));
@@ -248,7 +250,8 @@ impl Subsystem for Traps {
         let change = cx.kernel().storage.inspects_changes.then(|| disk_change(cx, call)).flatten();
         let Some((kind, name)) = change else { return Ok(Outcome::Next) };
         let name = String::from_utf8_lossy(name.as_bytes());
-        let (moved, mut awaited) = (self.moved.as_ref().map(|(moved, _)| moved.fault), Vec::new());
+        let moved = self.moved.as_ref().map(|(moved, _)| moved.fault);
+        let mut awaited = Vec::new();
         for (id, trap) in &mut self.traps {
             if moved != Some(*id) && trap.count_call(cx, call, (kind, &name), &mut self.callers) {
                 awaited.push(*id);
@@ -269,7 +272,9 @@ impl Subsystem for Traps {
     }
 
     fn trapped(&mut self, cx: &mut Context, tid: Tid) -> bool {
-        let (host, pid, address) = (cx.host(tid), cx.pid(tid).unwrap_or(tid), cx.registers(tid).rip);
+        let host = cx.host(tid);
+        let pid = cx.pid(tid).unwrap_or(tid);
+        let address = cx.registers(tid).rip;
         let sprung = self.count(host, |trap| trap.breakpoints.get(&pid).is_some_and(|own| own.contains(&address)));
         for id in &sprung {
             self.record_firing(cx, *id, tid);

@@ -57,7 +57,8 @@ fn add_own_view(command: &mut Command, spec: ViewSpec) {
     // The child must not read the environment, whose lock another thread may hold at the fork.
     let named = named_directories(&spec);
     let enter = move || {
-        let (ids, directory) = (caller(), env::current_dir()?);
+        let ids = caller();
+        let directory = env::current_dir()?;
         // Root needs no user namespace, in which it would lose the files of other users.
         if unshare(CloneFlags::CLONE_NEWNS).is_err() {
             become_user((0, 0))?;

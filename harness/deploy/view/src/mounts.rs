@@ -89,7 +89,8 @@ pub fn bind_read_only(source: &Path, point: &Path) -> io::Result<()> {
     let path = CString::new(point.as_os_str().as_bytes())?;
     // The fields of `struct mount_attr`. The first has the attributes to set.
     let attributes = [MOUNT_ATTR_RDONLY, 0, 0, 0];
-    let (flags, size) = (libc::AT_RECURSIVE | libc::AT_NO_AUTOMOUNT, size_of_val(&attributes));
+    let flags = libc::AT_RECURSIVE | libc::AT_NO_AUTOMOUNT;
+    let size = size_of_val(&attributes);
     // SAFETY: the path is terminated, and the kernel only reads `size` bytes of the attributes.
     let result =
         unsafe { libc::syscall(libc::SYS_mount_setattr, libc::AT_FDCWD, path.as_ptr(), flags, &attributes, size) };

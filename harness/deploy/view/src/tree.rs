@@ -226,12 +226,14 @@ impl Tree {
             return Ok(());
         }
         let mut pending = VecDeque::from([PathBuf::new()]);
-        let (mut entries, mut bytes) = (0, 0);
+        let mut entries = 0;
+        let mut bytes = 0;
         while let Some(parent) = pending.pop_front()
             && entries < MAX_ADOPTED_ENTRIES
         {
             for (name, (original, file)) in list(&[project.join(&parent)]).unwrap_or_default() {
-                let (relative, copy) = (parent.join(&name), upper.join(&parent).join(&name));
+                let relative = parent.join(&name);
+                let copy = upper.join(&parent).join(&name);
                 let is_whiteout = copy.symlink_metadata().is_ok_and(|existing| !existing.is_dir());
                 if is_whiteout || !is_foreign(&file) || !is_writable(&original) {
                     continue;
@@ -267,7 +269,8 @@ impl Tree {
             self.create_directories(directory, path, &directory.point)?;
         }
         for (name, (original, file)) in entries {
-            let (seen, point) = (directory.seen.join(&name), directory.point.join(&name));
+            let seen = directory.seen.join(&name);
+            let point = directory.point.join(&name);
             let leads_to_covered = covered.iter().any(|path| path.starts_with(&name));
             if self.covered.contains(&seen) || self.hidden.contains(&seen) || leads_to_covered && !file.is_dir() {
                 continue;

@@ -30,7 +30,8 @@ pub fn bundle(
     from: impl AsRef<Path>,
     to: impl AsRef<Path>,
 ) -> Result<BundleReport, ToolError> {
-    let (engine, to) = (plugins.into(), to.as_ref());
+    let engine = plugins.into();
+    let to = to.as_ref();
     let bundle = BundleSource::open(&engine, from.as_ref(), false)?.pack(&engine, to, FileScope::Project)?;
     let entries = bundle.save(to).map_err(|e| ToolError::Write(to.to_owned(), e))?;
     Ok(BundleReport {

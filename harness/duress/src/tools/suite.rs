@@ -74,7 +74,7 @@ fn run(engine: &Engine, file: &Path, SuiteOptions { out, jobs, time }: SuiteOpti
     }
     let options = duress_suite::Options { out, jobs, time, html_report: true, ..Default::default() };
     let result = duress_suite::run(engine, suite, &options, &|_| {})?;
-    let (reports, directory) =
-        (Reports::stored(&result.directory, result.ci_reports())?, result.directory.path().into());
+    let reports = Reports::stored(&result.directory, result.ci_reports())?;
+    let directory = result.directory.path().into();
     Ok(SuiteReport { verdict: result.verdict, entries: result.entries, directory, reports })
 }

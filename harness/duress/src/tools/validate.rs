@@ -91,7 +91,8 @@ impl fmt::Debug for ValidateReport {
 /// # Errors
 /// If the scenario or an option is invalid, the target cannot be simulated, or the results cannot be stored.
 pub fn validate(scenario: &ScenarioBuilder, options: &ValidateOptions) -> Result<ValidateReport, ToolError> {
-    let (engine, scenario) = (&scenario.engine, scenario.build()?);
+    let engine = &scenario.engine;
+    let scenario = scenario.build()?;
     assemble::require_simulatable(engine, &scenario)?;
     let runner = TrialRunner::simulated(engine, &scenario, &options.out, options.time)?;
     let runner = TrialRunner { seeds: options.seeds, jobs: options.jobs, ..runner };

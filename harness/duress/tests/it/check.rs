@@ -26,7 +26,8 @@ fn a_jepsen_history_is_checked_with_a_named_or_inferred_model() {
 #[test]
 fn a_stored_run_is_checked_by_its_scenario() {
     let hunt = duress::hunt(&scenario("lost-writes"), &short_hunt()).unwrap();
-    let (finding, run) = (&hunt.findings[0], tempfile::tempdir().unwrap());
+    let finding = &hunt.findings[0];
+    let run = tempfile::tempdir().unwrap();
     let mut history = Vec::new();
     finding.history().iter().for_each(|event| jsonl::write(event, &mut history).unwrap());
     std::fs::write(run.path().join("history.jsonl"), history).unwrap();

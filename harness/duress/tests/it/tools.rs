@@ -72,7 +72,8 @@ fn a_hunt_has_reports_and_its_bundle_replays_exactly() {
     assert_eq!(sarif["runs"][0]["results"][0]["level"], "error");
     assert_usage_error(tools::hunt_with_reports(&scenario("none"), &short_hunt()).map_err(Into::into), "`out`");
 
-    let (directory, file) = (hunt.directory.unwrap(), out.path().join("bug.zip"));
+    let directory = hunt.directory.unwrap();
+    let file = out.path().join("bug.zip");
     let files = tools::bundle(TARGETS, &directory, &file).unwrap().files;
     assert!(["ISSUE.md", "report.html"].iter().all(|name| files.iter().any(|file| file == name)), "{files:?}");
     let replay =

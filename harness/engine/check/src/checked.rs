@@ -47,8 +47,8 @@ impl CheckedHistory {
     ) -> Self {
         let anomalies = checked.iter().flat_map(|(report, _)| &report.anomalies).cloned().collect();
         let (reports, models): (Vec<Report>, _) = checked.into_iter().unzip();
-        let (mut cited, mut cited_indices) =
-            (Imported { format: Format::Edn, ..history_of(Vec::new()) }, BTreeMap::new());
+        let mut cited = Imported { format: Format::Edn, ..history_of(Vec::new()) };
+        let mut cited_indices = BTreeMap::new();
         if let Some(history) = read.history.as_ref().filter(|history| history.is_packed()) {
             let orders = reports.iter().flat_map(|report| &report.orders);
             let in_orders = orders.flat_map(|end| end.order.iter().chain([&end.impossible]));

@@ -77,7 +77,8 @@ pub(crate) fn withhold_discarded(
     if !may_discard || !checked.iter().any(|(report, _)| is_valid(report)) || !has_discarded() {
         return Ok(());
     }
-    let (again, mut plan) = (again.cloned(), reading.clone());
+    let again = again.cloned();
+    let mut plan = reading.clone();
     plan.nil_read = Some(NilRead::Unset);
     let others = match timer.run(move || again.map(|input| input.read_repeatable(&plan)))?.flatten() {
         Some(read) => check(&read?.0.history)?,
@@ -113,7 +114,8 @@ pub(crate) fn withhold_violations(
     }
     let empty_is_nil = checked.iter().filter(is_invalid).all(|(report, _)| report.checker == "kv");
     for alternative in other_readings(read.history.sample(), &read.unused_columns, reading, empty_is_nil) {
-        let (again, options) = (again.clone(), alternative.plan.clone());
+        let again = again.clone();
+        let options = alternative.plan.clone();
         // No reports: the text or the time for trying the alternative is lacking.
         let others = match timer.run(move || again.map(|input| input.read_repeatable(&options)))?.flatten() {
             None => Vec::new(),

@@ -157,7 +157,8 @@ impl Input {
             Input::History(history) => {
                 applicable::require_obeyed_in_memory(reading, history.sample())?;
                 require_ordered(history)?;
-                let (name, history) = (self.name(), history.clone());
+                let name = self.name();
+                let history = history.clone();
                 return Ok((
                     ReadHistory {
                         name,
@@ -240,8 +241,12 @@ fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<Repeatable, Er
     // Each input keeps its file order until the merge.
     let mut each = reading.clone();
     each.order = Order::Text;
-    let (mut names, mut histories, mut bytes) = (Vec::new(), Vec::new(), Some(0));
-    let (mut repeated, mut unused_columns, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut histories = Vec::new();
+    let mut bytes = Some(0);
+    let mut repeated = Vec::new();
+    let mut unused_columns = Vec::new();
+    let mut doubts = Vec::new();
     for input in inputs {
         let (read, again) = input.read_repeatable(&each)?;
         let read = read.expanded();

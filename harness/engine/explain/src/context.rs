@@ -137,7 +137,9 @@ impl Ranking<'_> {
     fn log_lines(&self, selection: &Selection<'_>) -> Vec<usize> {
         let first_fault = self.run.faults.iter().filter_map(|fault| fault.start).min();
         let started = self.run.phase_start(Phase::Main).filter(|main| first_fault.is_none_or(|fault| *main <= fault));
-        let (mut lines, mut counts, mut at_start) = (Vec::new(), BTreeMap::<u64, f64>::new(), BTreeSet::new());
+        let mut lines = Vec::new();
+        let mut counts = BTreeMap::<u64, f64>::new();
+        let mut at_start = BTreeSet::new();
         let end = thread_dumps::time_before_dump(selection.stream).map_or(self.end, |time| time.min(self.end));
         for (position, event) in selection.between(Time(0), end).chain(selection.at(selection.stream.untimed())) {
             let Detail::Log { text, sidecar } = &event.detail else { continue };

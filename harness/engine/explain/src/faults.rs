@@ -105,7 +105,8 @@ pub fn calls_before_fault<'s>(stream: &'s EventStream, fault: &FaultSpan, host: 
 
 /// Adds the thread that a kill has interrupted, the call on a file before that, and the node's last log line.
 fn add_place(selection: &mut Selection<'_>, fault: &FaultSpan) {
-    let (stream, events) = (selection.stream, selection.stream.events());
+    let stream = selection.stream;
+    let events = selection.stream.events();
     let thread = interrupted_call(stream, fault)
         .or_else(|| struck_thread(stream, fault, |state| *state == ThreadState::Running));
     let Some(struck) = thread.or_else(|| position_of(selection, fault, Stage::Start)) else { return };

@@ -42,7 +42,8 @@ fn identifiers(line: &str) -> impl Iterator<Item = &str> {
 
 /// The positions of each host's first call on the file, or of the first message with the ID on each link.
 fn first_uses(selection: &Selection<'_>, identifier: &str, before: usize) -> Vec<usize> {
-    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut found = Vec::new();
+    let mut seen = BTreeSet::new();
     for (position, event) in selection.at(0..before) {
         let receiver = match &event.detail {
             Detail::Disk { call, .. } if call.path == identifier => None,

@@ -31,7 +31,9 @@ pub(crate) fn add(selection: &mut Selection<'_>, report: &Report) {
         return;
     };
     let Some(ended) = last.time else { return };
-    let (mut all, mut assertions, mut is_in_traceback) = (Vec::new(), Vec::new(), false);
+    let mut all = Vec::new();
+    let mut assertions = Vec::new();
+    let mut is_in_traceback = false;
     for (position, event) in selection.between(ended, ended) {
         let Detail::TestOutput { text, .. } = &event.detail else { continue };
         all.push(position);

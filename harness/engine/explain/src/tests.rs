@@ -41,8 +41,8 @@ fn lines(report: &Report, events: Vec<StreamEvent>) -> Vec<String> {
 
 fn lines_of(history: &str, report: &Report, events: Vec<StreamEvent>) -> Vec<String> {
     let history = jsonl::read(history.as_bytes()).unwrap();
-    let (run, stream) =
-        (Run::new(&history.events, false).unwrap(), EventStream::new(events, Recording::Messages, Time(0)));
+    let run = Run::new(&history.events, false).unwrap();
+    let stream = EventStream::new(events, Recording::Messages, Time(0));
     let lines = explain(&(&run).into(), report, Some(Time(900_000_000)), &stream).lines;
     assert!(lines.len() <= MAX_LINES, "{lines:#?}");
     lines.iter().map(|line| line.trim().to_owned()).collect()
@@ -130,7 +130,9 @@ fn a_value_is_followed_through_its_own_request_and_its_own_log_line() {
 {"time":930000000,"type":"invoke","process":0,"host":"c1","node":"n1","f":"read"}
 {"time":940000000,"type":"complete","process":0,"outcome":"ok","f":"read","result":[]}
 "#;
-    let (own, other, server) = (("c1", 7), ("c1", 8), ("n1", 80));
+    let own = ("c1", 7);
+    let other = ("c1", 8);
+    let server = ("n1", 80);
     let explained = |request: &str| {
         let events = vec![
             message_on(910, own, server, "POST /add"),

@@ -83,7 +83,8 @@ pub(crate) fn time_before_dump(stream: &EventStream) -> Option<Time> {
 /// Adds the last blocked threads, each with the line at which it waits. The first ones usually only wait for those. Returns
 /// whether there were any.
 pub(crate) fn add(selection: &mut Selection<'_>) -> bool {
-    let (mut part, mut threads) = (Part::default(), Vec::new());
+    let mut part = Part::default();
+    let mut threads = Vec::new();
     for (position, event) in selection.at(0..selection.stream.events().len()) {
         let (Detail::Log { text, .. } | Detail::TestOutput { text, .. }) = &event.detail else { continue };
         let line = text.trim_start().trim_start_matches("\\t");

@@ -50,7 +50,8 @@ impl<'a> Trail<'a> {
     /// The client's port of the update. Several processes share a host, so this takes the connection whose messages
     /// best span the time from the invocation to the completion.
     fn own_port(&self, selection: &Selection<'_>) -> Option<u16> {
-        let (mut first_sent, mut spans) = (BTreeMap::new(), BTreeMap::new());
+        let mut first_sent = BTreeMap::new();
+        let mut spans = BTreeMap::new();
         for (_, event) in selection.between(self.update.invoked_at(), self.acknowledged) {
             let (Detail::Message(message), Some(arrived)) = (&event.detail, event.time) else { continue };
             let Some(port) = self.client_port(&event.host, message) else { continue };
@@ -98,7 +99,8 @@ impl<'a> Trail<'a> {
 
     /// Adds the first delivered and the first dropped message with the value between two nodes.
     pub(crate) fn add_replication(&self, selection: &mut Selection<'_>) {
-        let (mut delivered, mut dropped) = (None, None);
+        let mut delivered = None;
+        let mut dropped = None;
         for (position, event) in selection.between(self.update.invoked_at(), selection.end) {
             let Detail::Message(Message { to, payload: Payload::Data(data), is_dropped, .. }) = &event.detail else {
                 continue;
@@ -135,7 +137,8 @@ impl<'a> Trail<'a> {
         let Some(server) = self.server().filter(|_| selection.stream.recording == Recording::Everything) else {
             return;
         };
-        let (mut with_value, mut last) = (None, None);
+        let mut with_value = None;
+        let mut last = None;
         for (position, call) in calls(selection, server, self.update.invoked_at(), self.replied(selection)) {
             let FileChange::Write { data, .. } = &call.change else { continue };
             last = Some((position, call));
@@ -168,9 +171,12 @@ impl<'a> Trail<'a> {
     /// Adds the first sync of a written file, its renames before the acknowledgement, and the first call that discards it.
     fn follow_file(&self, selection: &mut Selection<'_>, run: &RunView<'_>, written: usize, path: &str) {
         let write = &selection.stream.events()[written];
-        let (mut path, mut steps, mut is_synced) = (path, Vec::new(), false);
+        let mut path = path;
+        let mut steps = Vec::new();
+        let mut is_synced = false;
         let acknowledgement = selection.stream.between(Time(0), self.acknowledged).end;
-        let (mut killed, mut end) = (selection.end, selection.end);
+        let mut killed = selection.end;
+        let mut end = selection.end;
         for fault in run.faults.iter().filter(|fault| kills(&fault.kind) && fault.hosts.contains(&write.host)) {
             let Some(start) = fault.start.filter(|start| Some(*start) >= write.time && *start < end) else { continue };
             killed = killed.min(start);

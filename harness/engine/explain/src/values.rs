@@ -60,7 +60,8 @@ pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
 fn carries(text: &str, wanted: &str) -> bool {
     let is_digit = |c: char| c.is_ascii_digit();
     for (at, _) in text.match_indices(wanted) {
-        let (before, after) = (&text.as_bytes()[..at], &text[at + wanted.len()..]);
+        let before = &text.as_bytes()[..at];
+        let after = &text[at + wanted.len()..];
         let has_escape_at =
             |distance: usize| before.len() >= distance && before[before.len() - distance..].starts_with(b"\\x");
         let is_in_escape = has_escape_at(2) || has_escape_at(3);

@@ -24,7 +24,9 @@ pub(crate) fn add(selection: &mut Selection<'_>, run: &RunView<'_>, report: &Rep
     let has_dump = thread_dumps::add(selection);
     // Go does not record when a goroutine began to wait, so one that may be idle counts only after a preemption.
     let is_race = selection.stream.events().iter().any(|event| is_preemption(&event.detail));
-    let (mut for_servers, mut for_threads, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut for_servers = Vec::new();
+    let mut for_threads = Vec::new();
+    let mut seen = BTreeSet::new();
     // A test that hangs is killed when it has exceeded its time, which may be before any heal.
     let start = if report.checker == test_output::CHECKER {
         healed.min(Time(selection.end.0.saturating_sub(MIN_WAIT_NS)))

@@ -84,7 +84,8 @@ impl ScriptWriter {
         if free.is_empty() {
             return None;
         }
-        let (space, interruptible) = (FaultSpace::new(scenario, plan, free, tuning), interruptible(scenario, plan));
+        let space = FaultSpace::new(scenario, plan, free, tuning);
+        let interruptible = interruptible(scenario, plan);
         let mut writer = ScriptWriter { space, startup: StartupFaults::Any, interruptible };
         if initializes_once(scenario) {
             writer.spare_startup();
@@ -155,7 +156,9 @@ impl ScriptWriter {
     /// The script of a run of programs with up to `max_rounds` rounds, and those rounds.
     pub fn script(&self, model: &mut EventModel, input: ScriptInput, max_rounds: usize) -> (Vec<TimedFault>, Rounds) {
         assert!(max_rounds > 0, "a run has at least one round");
-        let (mut rounds, mut count, mut spare_nodes) = (Vec::new(), 0, self.space.plan.spare_nodes);
+        let mut rounds = Vec::new();
+        let mut count = 0;
+        let mut spare_nodes = self.space.plan.spare_nodes;
         while rounds.len() < max_rounds && count < MAX_FAULTS {
             let mut faults = self.round(model, input, rounds.len(), spare_nodes);
             for timed in &mut faults {

@@ -59,7 +59,8 @@ struct Brancher<'a> {
 /// Tries `futures` futures from moments throughout the run of `case`. Returns `None` if that run does not violate
 /// `property`.
 pub fn branch(runner: &mut dyn CaseRunner, case: &Case, property: &Property, futures: u32) -> Option<Branches> {
-    let (checkers, mut traced) = (runner.checkers_for(&case.scenario, property), Vec::new());
+    let checkers = runner.checkers_for(&case.scenario, property);
+    let mut traced = Vec::new();
     let run = runner.traced(case, &mut |step| traced.push(step));
     check_run(&run, &checkers, &budget_of(&case.scenario)).violation_of(property)?;
     let past = &Past::new(&run.events, traced);
@@ -109,7 +110,8 @@ impl Past {
         let mut certain = results.iter().rposition(|(_, failed)| *failed < futures).map_or(0, |position| position + 1);
         if certain > 0 && certain < results.len() {
             // Bisect to the step itself, and keep the two moments around it.
-            let (mut low, mut high) = (results[certain - 1], results[certain]);
+            let mut low = results[certain - 1];
+            let mut high = results[certain];
             while high.0 - low.0 > 1 {
                 let middle = low.0.midpoint(high.0);
                 let result = (middle, failures(middle)?);

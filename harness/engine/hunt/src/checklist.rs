@@ -133,7 +133,8 @@ impl Checklist {
 
     /// The time of the first fault in a slot.
     fn start(&self, slot: u32, seed: Seed) -> Duration {
-        let (earliest, latest) = (self.rest.mul_f64(LEAD.0), self.rest.mul_f64(LEAD.1));
+        let earliest = self.rest.mul_f64(LEAD.0);
+        let latest = self.rest.mul_f64(LEAD.1);
         self.slot() * slot + whole_millis(seed.derive("checklist").decide(&[slot.into()]).between(earliest, latest))
     }
 

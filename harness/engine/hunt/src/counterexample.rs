@@ -29,7 +29,8 @@ pub fn render(events: &[Event], core: &[usize]) -> Vec<String> {
     }
     let count = points.len();
     // Keep more of the end, where the violation occurs.
-    let (head, tail) = (MAX_STEPS / 4, MAX_STEPS - MAX_STEPS / 4);
+    let head = MAX_STEPS / 4;
+    let tail = MAX_STEPS - MAX_STEPS / 4;
     let mut lines: Vec<String> = Vec::new();
     for (number, point) in points.into_iter().enumerate() {
         if count > MAX_STEPS && number == head {
@@ -53,7 +54,8 @@ struct Scope {
 impl Scope {
     fn new(events: &[Event], core: &[usize]) -> Scope {
         let all = Scope { keys: None, until: events.len() };
-        let (mut keys, mut until) = (BTreeSet::new(), 0);
+        let mut keys = BTreeSet::new();
+        let mut until = 0;
         for at in core {
             let Some(EventKind::Invoke(invocation)) = events.get(*at).map(|event| &event.kind) else { return all };
             // An operation without a key may depend on any key.
@@ -338,7 +340,8 @@ impl Renderer {
 
     fn on_complete(&mut self, at: Time, completion: &Completion) {
         self.pending.remove(&completion.process);
-        let (subject, op) = (process_name(completion.process), &completion.op);
+        let subject = process_name(completion.process);
+        let op = &completion.op;
         let by = completion.node.as_ref().map_or_else(String::new, |node| format!(" via {node}"));
         let error = completion.error.as_deref().unwrap_or("no reason given");
         if let (Some((_, known)), Outcome::Ok) = (&mut self.final_phase, completion.outcome) {
@@ -415,7 +418,8 @@ mod tests {
 
     fn completion_at(ms: u64, process: u64) -> Event {
         let op = Op::on(Function::Write, "x", 1);
-        let (process, node) = (Process(process), Some("n1".into()));
+        let process = Process(process);
+        let node = Some("n1".into());
         let completion =
             Completion { process, outcome: Outcome::Ok, op, result: Value::Nil, error: None, node, term: None };
         event(ms, EventKind::Complete(completion))

@@ -43,7 +43,8 @@ fn cluster_states(facts: &TargetFacts) -> &'static [&'static str] {
 /// The situations that a hunt of this scenario can reach.
 fn possible(scenario: &Scenario, extras: &[Kind]) -> Vec<Situation> {
     let facts = scenario.target.facts();
-    let (roles, cluster_states) = (facts.roles, cluster_states(facts));
+    let roles = facts.roles;
+    let cluster_states = cluster_states(facts);
     let kinds = scenario.fault_kinds();
     let mut fault_names: Vec<&'static str> = Vec::new();
     for kind in &kinds {

@@ -99,9 +99,11 @@ impl Cursor {
     }
 
     pub(crate) fn corpus(&self, format: &CaseFormat<'_>) -> Result<Corpus, String> {
-        let (mut corpus, mut random) = (Corpus::default(), Random::new(Seed(0)));
+        let mut corpus = Corpus::default();
+        let mut random = Random::new(Seed(0));
         for StoredCase { case, feature: (bits, micros, events) } in &self.corpus {
-            let (recipe, at) = (read(case, "corpus", format)?, Duration::from_micros(*micros));
+            let recipe = read(case, "corpus", format)?;
+            let at = Duration::from_micros(*micros);
             let moment = Moment { at: at.min(recipe.time), events: *events };
             corpus.add(&recipe, &[(Feature(*bits), moment)], &mut random);
         }

@@ -13,10 +13,12 @@ impl Totals {
     /// The work that the hunt has done.
     pub fn overview(&self) -> Vec<(String, String)> {
         let [runs, clean, failed, unknown] = [self.runs, self.clean(), self.failed, self.unknown].map(grouped);
-        let ([ok, fail, info], seconds) = (self.operations.map(grouped), self.elapsed.as_secs_f64());
+        let [ok, fail, info] = self.operations.map(grouped);
+        let seconds = self.elapsed.as_secs_f64();
         let broken = self.processes.as_ref().map(|counts| format!(", {} failed to run", counts.infrastructure));
         let known = (self.known.runs > 0).then(|| format!("{} with only known findings, ", grouped(self.known.runs)));
-        let (known, broken) = (known.unwrap_or_default(), broken.unwrap_or_default());
+        let known = known.unwrap_or_default();
+        let broken = broken.unwrap_or_default();
         let results = format!("{clean} valid, {known}{failed} invalid, {unknown} unknown{broken}");
         let mut lines = vec![
             ("Runs", format!("{runs} in {seconds:.1} s: {results}")),
@@ -79,7 +81,8 @@ impl Totals {
             lines.push(("Little work", text));
         }
         if let Some(written) = self.as_written.as_ref().filter(|written| written.tally.runs() > 0) {
-            let (tally, variation) = (written.tally, &written.variation);
+            let tally = written.tally;
+            let variation = &written.variation;
             let counts = format!("{} of {} valid", tally.valid, text::count(tally.runs() as usize, "run"));
             let known = if self.known.has_occurred() { " apart from known findings" } else { "" };
             lines.push(("As written", format!("{counts}{known}. The other runs {variation}.")));

@@ -361,7 +361,9 @@ mod tests {
 
     #[test]
     fn only_the_end_of_the_search_shortens_a_check() {
-        let (progress, allowed, now) = (&HuntProgress::default(), Duration::from_secs(600), Instant::now());
+        let progress = &HuntProgress::default();
+        let allowed = Duration::from_secs(600);
+        let now = Instant::now();
         for (deadline, expected) in [(None, allowed), (Some(now + allowed * 100), allowed), (Some(now), GRACE)] {
             let limits =
                 &Limits { progress, deadline, keep_going: false, known: &[], is_exact: true, end: u64::MAX.into() };

@@ -80,7 +80,8 @@ impl Machines {
 
     /// The simulator's capabilities for this scenario.
     pub fn capabilities(&self) -> Capabilities {
-        let (scenario, workload) = (&self.scenario, &self.scenario.workload);
+        let scenario = &self.scenario;
+        let workload = &self.scenario.workload;
         let unlimited = if workload.has_own_pace() { 0.0 } else { UNLIMITED_RATE * f64::from(workload.concurrency()) };
         let operations =
             workload.rate().map_or(unlimited, |rate| rate.min(unlimited)) * scenario.duration.as_secs_f64();
@@ -148,7 +149,8 @@ impl Machines {
         };
         let undecided =
             checked.unknown.map(|Undecided(_, reason, unmet)| Undecided(Class::Inconclusive, reason, unmet));
-        let (failed, has_unmet) = (checked.failed, checked.has_unmet);
+        let failed = checked.failed;
+        let has_unmet = checked.has_unmet;
         Ok(RunResult { failed, has_unmet, undecided, measured: measure(run), kept, ..RunResult::new(origin) })
     }
 }
@@ -173,7 +175,8 @@ impl Worker for MachineWorker<'_> {
 impl MachineWorker<'_> {
     /// Only these runs can be long enough to need watching.
     fn run_as_written(&mut self, origin: &Origin, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
-        let (case, mut ended) = (self.machines.case(origin), None);
+        let case = self.machines.case(origin);
+        let mut ended = None;
         self.runner.steer(&case, &mut |execution| {
             ended = execution.resume(&mut |run| {
                 let ends = run.events() % CLOCK_STRIDE == 0 && (control.is_overdue() || control.is_cancelled());
@@ -190,8 +193,10 @@ impl MachineWorker<'_> {
 
     fn explore(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
         let MachineWorker { machines, runner, varied } = self;
-        let (mut results, mut suspect) = (Vec::new(), None);
-        let (space, mut random) = (machines.space(), Random::new(control.seed));
+        let mut results = Vec::new();
+        let mut suspect = None;
+        let space = machines.space();
+        let mut random = Random::new(control.seed);
         let start = match task {
             Task::Run(_) | Task::WithoutFaults | Task::Checklist(_) => return Ok(Vec::new()),
             Task::Repeat(recipe) => space.repeat(recipe),
@@ -199,7 +204,8 @@ impl MachineWorker<'_> {
             Task::Branch(checkpoint) => space.branch(checkpoint, &mut random),
         };
         space.run(&start, &mut random, runner.as_mut(), &mut |Explored { recipe, features, run, shared }| {
-            let (recipe, checked) = (Arc::new(recipe), check_run(run, varied, &machines.budget(control)));
+            let recipe = Arc::new(recipe);
+            let checked = check_run(run, varied, &machines.budget(control));
             let origin = match task {
                 Task::Fresh(Root::Swarm(seed)) => Origin::Seed(*seed),
                 _ => Origin::Derived(recipe.clone()),
@@ -229,7 +235,8 @@ impl MachineWorker<'_> {
 }
 
 fn measure(run: &SimRun) -> Measurements {
-    let (events, simulated) = (run.stats.events, run.stats.simulated);
+    let events = run.stats.events;
+    let simulated = run.stats.simulated;
     let mut measured = Measurements { events, simulated, coverage: run.coverage.clone(), ..Measurements::default() };
     for event in &run.events {
         match &event.kind {

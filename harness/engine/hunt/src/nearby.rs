@@ -42,7 +42,8 @@ impl Neighbour {
     /// The run with this number. Runs take turns: the repro's seed with other times, another seed, and twice another seed
     /// with other times and more load.
     pub fn new(repro_seed: u64, number: u64) -> Neighbour {
-        let (seed, stage) = (repro_seed.wrapping_add(number), number % 4);
+        let seed = repro_seed.wrapping_add(number);
+        let stage = number % 4;
         let choices = Seed(seed).derive("nearby");
         let delay =
             if stage == 3 { millis(choices.decide(&[0]).log_uniform(DELAY.0, DELAY.1)) } else { Duration::ZERO };

@@ -33,7 +33,8 @@ pub(crate) struct Padding {
 impl Padding {
     /// `None` unless the target asks for padding and all operations are on registers.
     pub(crate) fn of(scenario: &Scenario, seed: Seed) -> Option<Padding> {
-        let (max_bytes, workload) = (value_padding(&scenario.target), &scenario.workload);
+        let max_bytes = value_padding(&scenario.target);
+        let workload = &scenario.workload;
         (max_bytes > 0 && workload.kind() == "register" && !workload.is_combined())
             .then(|| Padding { seed: seed.derive("padding"), max_bytes })
     }
@@ -70,7 +71,8 @@ impl Padding {
             _ => decide(1).log_uniform(1.0, (self.max_bytes / LARGE_RATIO + 1) as f64) as u64,
         };
         let mut bytes = format!("v{number}_").into_bytes();
-        let (length, mut word) = (bytes.len() + size as usize, decide(2).bits() | 1);
+        let length = bytes.len() + size as usize;
+        let mut word = decide(2).bits() | 1;
         bytes.resize(length.next_multiple_of(8) + 8, 0);
         for letters in bytes[length - size as usize..].chunks_exact_mut(8) {
             word = word.wrapping_mul(0x9e37_79b9_7f4a_7c15);

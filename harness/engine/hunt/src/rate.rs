@@ -52,7 +52,8 @@ fn runs_to_rule_out(hits: u32, runs: u32) -> Option<u32> {
     let log_weight = |rate: f64| f64::from(hits) * rate.ln() + f64::from(misses) * (1.0 - rate).ln();
     let peak = rates.iter().map(|rate| log_weight(*rate)).fold(f64::NEG_INFINITY, f64::max);
     let miss_probability = |count: u32| {
-        let (mut missed, mut total) = (0.0, 0.0);
+        let mut missed = 0.0;
+        let mut total = 0.0;
         for rate in &rates {
             let weight = (log_weight(*rate) - peak).exp();
             missed += weight * (1.0 - REBUILD_FACTOR * rate).powf(count.into());
@@ -63,7 +64,8 @@ fn runs_to_rule_out(hits: u32, runs: u32) -> Option<u32> {
     if miss_probability(MAX_RUNS) >= MAX_MISS {
         return None;
     }
-    let (mut too_few, mut enough) = (0, MAX_RUNS);
+    let mut too_few = 0;
+    let mut enough = MAX_RUNS;
     while enough - too_few > 1 {
         let middle = too_few.midpoint(enough);
         if miss_probability(middle) < MAX_MISS { enough = middle } else { too_few = middle }
@@ -90,7 +92,8 @@ mod tests {
     #[test]
     fn a_bug_that_remains_is_rarely_missed() {
         for (rate, stream) in [0.05, 0.3, 0.9].into_iter().zip(0..) {
-            let (trials, mut missed) = (200, 0.0);
+            let trials = 200;
+            let mut missed = 0.0;
             for trial in 0..trials {
                 let mut counts = Rate::default();
                 while counts.shown < 8 {

@@ -70,7 +70,8 @@ impl Count {
 
 /// Lowers all of `counts` to the first of the `limits` with which the finding still shows.
 pub fn lower<R: Reducer>(reducer: &mut R, counts: &[Count], limits: impl IntoIterator<Item = u16>) {
-    let (mut smallest, mut candidates) = (reducer.smallest(), Vec::new());
+    let mut smallest = reducer.smallest();
+    let mut candidates = Vec::new();
     for max in limits {
         let mut candidate = smallest.clone();
         for count in counts {
@@ -104,7 +105,8 @@ pub fn remove_faults<R: Reducer>(reducer: &mut R) {
 
 /// A copy of `input`, whose faults have these original `positions`, with only those at the `kept` ones.
 fn with_faults_at<I: Input>(input: &I, positions: &[usize], kept: &[usize]) -> I {
-    let (mut candidate, mut positions) = (input.clone(), positions.iter());
+    let mut candidate = input.clone();
+    let mut positions = positions.iter();
     candidate.faults_mut().retain(|_| positions.next().is_some_and(|position| kept.binary_search(position).is_ok()));
     candidate
 }

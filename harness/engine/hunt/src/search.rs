@@ -62,7 +62,8 @@ pub fn search(
     progress: &HuntProgress,
     observer: &dyn Observer,
 ) -> Result<Searched, String> {
-    let (capabilities, began) = (executor.capabilities(), options.began);
+    let capabilities = executor.capabilities();
+    let began = options.began;
     let cursor: Cursor = earlier.cursor.take().unwrap_or_default();
     let mut tracker = Tracker::new(executor, options, format, progress, earlier, &cursor)?;
     recovered.into_iter().for_each(|run| tracker.recover(run));
@@ -80,7 +81,8 @@ pub fn search(
         is_exact: capabilities.is_exact,
         end: AtomicU64::new(if is_over { 0 } else { u64::MAX }),
     };
-    let (waiting, checkpoint_interval) = (BTreeMap::new(), CHECKPOINT_INTERVALS.0);
+    let waiting = BTreeMap::new();
+    let checkpoint_interval = CHECKPOINT_INTERVALS.0;
     let state = State { planner, tracker, started: 0, counted: 0, waiting, checkpoint_due: began, checkpoint_interval };
     let search = Search { executor, observer, limits, state: Mutex::new(state), changed: Condvar::new() };
     search.checkpoint(&mut search.lock());
@@ -113,7 +115,8 @@ impl<'a> Search<'a> {
                 }
             }
         }
-        let (_guard, mut worker) = (EndOnPanic(self), self.executor.worker());
+        let _guard = EndOnPanic(self);
+        let mut worker = self.executor.worker();
         while let Some((position, job)) = self.next_job() {
             let results = self.run(worker.as_mut(), position, &job);
             self.count(position, job, results);
@@ -128,7 +131,8 @@ impl<'a> Search<'a> {
             if is_late || self.limits.is_needless(state.started) {
                 return None;
             }
-            let (runs, is_idle) = (state.tracker.cursor.runs, state.started == state.counted);
+            let runs = state.tracker.cursor.runs;
+            let is_idle = state.started == state.counted;
             match state.planner.next(runs, is_idle) {
                 Some(job) => {
                     state.started += 1;

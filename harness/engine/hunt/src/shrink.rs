@@ -223,7 +223,8 @@ impl Reducer for Shrinker<'_> {
         // Batches grow while nothing is found, which reduces the time that threads wait for each other.
         let mut size = self.workers.size();
         loop {
-            let (mut indexes, mut batch) = (Vec::new(), Vec::new());
+            let mut indexes = Vec::new();
+            let mut batch = Vec::new();
             for (index, candidate) in candidates.by_ref() {
                 if self.worth_trying(&candidate) {
                     indexes.push(index);

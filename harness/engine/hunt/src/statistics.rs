@@ -33,7 +33,8 @@ pub fn lower_bound(failures: u64, runs: u64) -> f64 {
 
 /// The lowest rate for which `reached` holds.
 fn bisect(reached: impl Fn(f64) -> bool) -> f64 {
-    let (mut low, mut high) = (0.0, 1.0);
+    let mut low = 0.0;
+    let mut high = 1.0;
     // Enough to halve the interval down to the precision of a double.
     for _ in 0..100 {
         let middle = (low + high) / 2.0;
@@ -162,7 +163,8 @@ mod tests {
 
     #[test]
     fn many_failures_do_not_underflow() {
-        let (low, high) = (lower_bound(50_000, 100_000), upper_bound(50_000, 100_000));
+        let low = lower_bound(50_000, 100_000);
+        let high = upper_bound(50_000, 100_000);
         assert!(low > 0.497 && low < 0.5 && high > 0.5 && high < 0.503, "{low} {high}");
     }
 

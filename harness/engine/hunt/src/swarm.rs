@@ -523,7 +523,8 @@ fn extra(extras: &ExtraFaults, scenario: &Scenario, draw: &Draw) -> Vec<TimedFau
 /// clock fault rarely hits. If clock faults were requested, half of the runs get one just after the longest partition
 /// starts: the leader's clock falls behind, or the others jump ahead.
 fn lease_attack(extras: &ExtraFaults, case: &Case, draw: &Draw) -> Option<TimedFault> {
-    let (target, decide) = (&case.scenario.target, |key| draw.decide(topic::LEASE_ATTACK, key));
+    let target = &case.scenario.target;
+    let decide = |key| draw.decide(topic::LEASE_ATTACK, key);
     if lease_drift(target).is_none() || !target.has_leader() || decide(0).chance(0.5) {
         return None;
     }

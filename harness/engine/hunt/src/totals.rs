@@ -450,7 +450,8 @@ impl Totals {
 
     /// Counts a run, apart from its findings and its coverage.
     pub(crate) fn count(&mut self, run: &mut RunResult, is_independent: bool) {
-        let ((verdict, class), seed) = (run.verdict(), run.origin.seed());
+        let (verdict, class) = run.verdict();
+        let seed = run.origin.seed();
         let is_broken = (verdict, class) == (Verdict::Unknown, Some(Class::Infrastructure)) && self.processes.is_some();
         self.runs += 1;
         self.failed += u64::from(verdict == Verdict::Invalid);

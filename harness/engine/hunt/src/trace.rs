@@ -132,12 +132,14 @@ fn mark(nodes: usize, at: Option<usize>) -> Vec<char> {
 fn arrow(nodes: usize, from: Option<usize>, to: Option<usize>, head: char) -> Vec<char> {
     let mut row = lifelines(nodes);
     let (Some(from), Some(to)) = (from, to) else { return row };
-    let (start, end) = (middle(from), middle(to));
+    let start = middle(from);
+    let end = middle(to);
     let head = match head {
         '>' if end < start => '<',
         other => other,
     };
-    let (low, high) = (start.min(end), start.max(end));
+    let low = start.min(end);
+    let high = start.max(end);
     for cell in &mut row[low + 1..high.max(low + 1)] {
         if *cell == ' ' {
             *cell = '-';

@@ -104,7 +104,8 @@ impl<'a> Tracker<'a> {
             totals.checklist.declare(executor.experiments());
         }
         if let Some(variation) = capabilities.variation {
-            let (variation, is_partial) = (variation.description.into(), options.preceding > 0);
+            let variation = variation.description.into();
+            let is_partial = options.preceding > 0;
             totals.as_written.get_or_insert(WrittenRuns { variation, is_partial, ..WrittenRuns::default() });
         }
         Ok(Tracker {
@@ -274,7 +275,8 @@ impl<'a> Tracker<'a> {
         if !is_last && self.samples.last().is_some_and(|last| after < last.after + self.sample_interval) {
             return;
         }
-        let (Totals { runs, failed, features, .. }, situations) = (&self.totals, self.coverage.counts().len());
+        let Totals { runs, failed, features, .. } = &self.totals;
+        let situations = self.coverage.counts().len();
         self.progress.situations.store(situations as u64, Ordering::Relaxed);
         self.progress.features.store(*features as u64, Ordering::Relaxed);
         self.samples.push(ProgressSample { after, runs: *runs, failed: *failed, situations, features: *features });
@@ -289,7 +291,8 @@ impl<'a> Tracker<'a> {
 
     /// The complete totals so far, and the most promising cases.
     pub(crate) fn snapshot(&self, corpus: &Corpus) -> (Totals, Vec<Arc<Recipe>>) {
-        let (mut totals, rarest) = (self.totals.clone(), corpus.rarest(MAX_EXPORTED));
+        let mut totals = self.totals.clone();
+        let rarest = corpus.rarest(MAX_EXPORTED);
         totals.elapsed += self.options.began.elapsed();
         add_counts(&mut totals.coverage, self.coverage.counts().iter().map(|(one, count)| (key(one), *count)));
         totals.cursor = Some(self.cursor.with(&self.examples, &rarest, self.format));

@@ -158,8 +158,8 @@ impl Tuning {
         for change in changes.split(',').filter(|change| !change.is_empty()) {
             let (name, value) = change.split_once('=').unwrap_or((change, ""));
             let unknown = || format!("unknown name {name:?}; the names are {}", Tuning::NAMES.join(", "));
-            let (field, max) =
-                (tuning.field(name).ok_or_else(unknown)?, if name.ends_with("_share") { 1.0 } else { 1000.0 });
+            let field = tuning.field(name).ok_or_else(unknown)?;
+            let max = if name.ends_with("_share") { 1.0 } else { 1000.0 };
             let number = value.parse().ok().filter(|number| (0.0..=max).contains(number));
             *field = number.ok_or_else(|| format!("{name} must be a number from 0 to {max}, not {value:?}"))?;
         }

@@ -61,7 +61,8 @@ mod tests {
         let offsets: Vec<i64> = (0..5_000).map(offset).collect();
         assert_eq!((offsets.iter().min(), offsets.iter().max()), (Some(&-50), Some(&50)));
         let steps = |is_step: fn(&[i64]) -> bool| offsets.windows(2).filter(|pair| is_step(pair)).count();
-        let (back, forward) = (steps(|pair| pair[1] < pair[0]), steps(|pair| pair[1] > pair[0]));
+        let back = steps(|pair| pair[1] < pair[0]);
+        let forward = steps(|pair| pair[1] > pair[0]);
         assert!(back > 10 && forward > 10 && back + forward <= 50, "{back} and {forward}");
     }
 }

@@ -37,7 +37,8 @@ pub fn examiner(engine: &Engine, scenario: &Scenario, scope: Scope) -> Examiner 
         checkers.insert(0, Box::new(SingleTest));
     }
     for part in scenario.workload.parts().iter().filter(|part| part.runs_commands() && !part.runs_project_tests()) {
-        let (may_fail, recovery) = (part.options.words("may_fail").into(), scenario.limits.recovery);
+        let may_fail = part.options.words("may_fail").into();
+        let recovery = scenario.limits.recovery;
         checkers.insert(0, Box::new(TestCommands { may_fail, recovery, requires_all: scope == Scope::AsWritten }));
     }
     let mut updates = updates(engine, scenario);

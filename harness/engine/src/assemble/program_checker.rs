@@ -217,7 +217,8 @@ impl Execution {
 
 /// The operations as JSON Lines, in the order of their invocations.
 fn input(run: &Run<'_>) -> io::Result<Vec<u8>> {
-    let (fields, no_fields) = (ReplyFields::new(run.events), Value::Map(Vec::new()));
+    let fields = ReplyFields::new(run.events);
+    let no_fields = Value::Map(Vec::new());
     let mut lines = Vec::new();
     for (index, operation) in run.operations.iter().enumerate() {
         let Operation { op, invoked, completed, error, .. } = operation;

@@ -71,11 +71,13 @@ impl Connection {
         let mut process = command.spawn(Stdio::piped())?;
         let pipes = process.child.stdin.take().zip(process.child.stdout.take());
         let (mut stdin, stdout) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
-        let ((requests, outgoing), (incoming, replies)) = (channel::<Json>(), sync_channel(slots));
+        let (requests, outgoing) = channel::<Json>();
+        let (incoming, replies) = sync_channel(slots);
         let line = |json| unescape_wide_integers(format!("{json}\n"));
         in_background(move || outgoing.iter().try_for_each(|json| stdin.write_all(line(json).as_bytes())))?;
         in_background(move || {
-            let (mut stdout, mut line) = (BufReader::new(stdout), Vec::new());
+            let mut stdout = BufReader::new(stdout);
+            let mut line = Vec::new();
             while matches!((&mut stdout).take(MAX_REPLY_BYTES).read_until(b'\n', &mut line), Ok(1..))
                 && incoming.send(std::mem::take(&mut line)).is_ok()
             {}

@@ -41,11 +41,13 @@ pub(crate) fn closing(engine: &Engine, scenario: &Scenario) -> Vec<TestedWorkloa
     let target = scenario.target.options();
     let client = if target.has("client") { target.group("client") } else { None };
     let reads_back = client.is_none_or(|client| !client.has("self_test") || client.flag("self_test"));
-    let (mut workloads, mut first_slot) = (Vec::new(), 0);
+    let mut workloads = Vec::new();
+    let mut first_slot = 0;
     for (part, scope) in scenario.workload.parts().iter().zip(scenario.workload.scopes()) {
         let slots = first_slot..first_slot + usize::from(part.concurrency());
         first_slot = slots.end;
-        let (kind, options) = (part.kind(), &part.options);
+        let kind = part.kind();
+        let options = &part.options;
         let object = if kind == "register" { Some(TestedObject::Register) } else { tested_object(part, slots.start) };
         let has_locks = kind == "lock" && options.has("renewal");
         let lease = has_locks.then(|| options.duration("lease").max(options.duration("renewal")));

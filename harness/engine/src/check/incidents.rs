@@ -53,7 +53,8 @@ pub fn known_finding_warnings(engine: &Engine, scenario: &Scenario) -> Vec<Strin
         let exists = !matches!(Property::from_name(property), Property::Checker(_))
             || SEPARATE_FAILURES.contains(&property.as_str())
             || assemble::examiner(engine, scenario, Scope::AsWritten).names().any(|name| name == property);
-        let (name, property) = (&scenario.name, property.escape_debug());
+        let name = &scenario.name;
+        let property = property.escape_debug();
         if !exists {
             warnings.push(format!(
                 "warning: known_findings: no checker of {name} is called `{property}`, so that entry matches nothing"

@@ -20,7 +20,8 @@ pub(super) fn has_new_violation(decision: &Decision, scenario: &Scenario) -> boo
 /// too late, and the remaining rounds are untested.
 pub(super) fn require_all(decision: Decision, run: &RunView<'_>, scenario: &Scenario) -> Decision {
     let planned = scenario.rounds().count();
-    let (mut begun, mut reason) = (0, String::new());
+    let mut begun = 0;
+    let mut reason = String::new();
     for event in run.events {
         match &event.kind {
             EventKind::Phase { phase: Phase::Main } => begun += 1,

@@ -14,7 +14,9 @@ const MAX_TEXT_BYTES: usize = 400;
 /// The faults of a history and its last `limit` other events, and the time from which none is missing.
 pub(super) fn events(run: &PackedRun, mask: &Mask, limit: usize) -> (Vec<StreamEvent>, Time) {
     let skipped = run.events().count().saturating_sub(limit);
-    let (mut converter, mut events, mut complete_from) = (Converter::default(), Vec::new(), Time(0));
+    let mut converter = Converter::default();
+    let mut events = Vec::new();
+    let mut complete_from = Time(0);
     for (position, event) in run.events().enumerate() {
         if position < skipped && !matches!(event.kind, EventKind::Fault(_)) {
             complete_from = Time(event.time.0.saturating_add(1));

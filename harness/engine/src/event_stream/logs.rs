@@ -28,7 +28,8 @@ pub(super) fn events(directory: &RunDir, run: &PackedRun, mask: &Mask, limit: us
     };
     let arrivals: Arrivals = files::read_json(&directory.path().join(ARRIVALS_FILE)).unwrap_or_default();
     let reader = Reader { began_ns: started_ms.saturating_mul(1_000_000), end: run.end(), mask, limit };
-    let (mut events, mut complete_from) = (Vec::new(), Time(0));
+    let mut events = Vec::new();
+    let mut complete_from = Time(0);
     for log in node_logs::list(directory, []).into_iter().filter(|log| log.file != MESSAGES) {
         let (lines, is_whole) = reader.lines(&log, arrivals.get(&log.name()).map_or(&[], Vec::as_slice));
         if !is_whole {
@@ -56,7 +57,8 @@ impl Reader<'_> {
         let skipped = lines.len().saturating_sub(self.limit).max(usize::from(start > 0));
         let host = escape(log.node.as_bytes(), MAX_LINE_BYTES);
         let sidecar = log.file.strip_suffix(".log").map(|name| escape(name.as_bytes(), MAX_LINE_BYTES).into());
-        let (mut events, mut time) = (Vec::new(), None);
+        let mut events = Vec::new();
+        let mut time = None;
         for line in lines.iter().skip(skipped).filter(|line| !line.plain().trim().is_empty()) {
             // A line without a timestamp continues the one before it.
             time = self.arrival(arrivals, start + line.end).or_else(|| self.own_time(line.plain())).or(time);

@@ -56,7 +56,8 @@ pub(super) fn events(directory: &RunDir, run: &PackedRun, mask: &Mask) -> Vec<St
 }
 
 fn last_lines(directory: &RunDir, log: &str) -> Option<Vec<duress_logs::Line>> {
-    let (mut file, mut bytes) = (directory.open_file(log)?, Vec::new());
+    let mut file = directory.open_file(log)?;
+    let mut bytes = Vec::new();
     let start = file.metadata().ok()?.len().saturating_sub(TAIL_BYTES);
     file.seek(SeekFrom::Start(start)).ok()?;
     file.take(TAIL_BYTES).read_to_end(&mut bytes).ok()?;

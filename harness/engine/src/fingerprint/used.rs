@@ -80,7 +80,8 @@ impl FileRecorder {
 
     /// Records the runs of `scenario` and of its variants. An earlier recording in the same checkout continues.
     pub fn start(&self, scenario: &Scenario) {
-        let (mut own, new) = (self.lock(), Recording::new(scenario));
+        let mut own = self.lock();
+        let new = Recording::new(scenario);
         if own.as_ref().map(|own| &own.checkout) != new.as_ref().map(|new| &new.checkout) {
             *own = new;
         }

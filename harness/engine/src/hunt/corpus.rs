@@ -42,7 +42,8 @@ impl<'a> CorpusDirectory<'a> {
     ) -> Result<(CorpusDirectory<'a>, Vec<Arc<Recipe>>), Failure> {
         let seed = Seed(scenario.seed.unwrap_or_default());
         let own = folder.join(format!("{}-{}.jsonl", scenario.name, seed.0));
-        let (known, exchanged) = (BTreeSet::new(), Instant::now());
+        let known = BTreeSet::new();
+        let exchanged = Instant::now();
         let mut corpus =
             CorpusDirectory { engine, format, folder, own, seed, known, exchanged, interval: FIRST_INTERVAL };
         corpus.load(true).map(|cases| (corpus, cases))

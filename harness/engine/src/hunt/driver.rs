@@ -68,7 +68,8 @@ impl<'a> Hunt<'a> {
         request: &'a HuntRequest,
         notify: Notify<'a>,
     ) -> Result<Hunt<'a>, Failure> {
-        let (mut scenario, options) = (scenario.clone(), &request.options);
+        let mut scenario = scenario.clone();
+        let options = &request.options;
         let is_one_seed = request.backend.is_none() && (options.seeds, options.search) == (Some(1), None);
         let repeated = scenario.seed.filter(|_| is_one_seed).and_then(search_seed::decode);
         scenario.seed = repeated.map(|(first, _)| first).or(scenario.seed);
@@ -159,9 +160,12 @@ impl<'a> Hunt<'a> {
 
     /// Runs the hunt. If it has a directory, that receives the repro files and `hunt.json`.
     pub fn run(mut self) -> Result<FinishedHunt, Failure> {
-        let (began, mut earlier) = (Instant::now(), std::mem::take(&mut self.earlier));
+        let began = Instant::now();
+        let mut earlier = std::mem::take(&mut self.earlier);
         let Hunt { engine, request, notify, .. } = self;
-        let (executor, format, options) = (self.executor.as_ref(), self.executor.case_format(), &request.options);
+        let executor = self.executor.as_ref();
+        let format = self.executor.case_format();
+        let options = &request.options;
         let _active = self.directory.as_ref().map(|directory| crate::run_dir::lock_active(directory.path()));
         let base = self.scenario.seed.unwrap_or_default();
         let open = |folder| CorpusDirectory::open(engine, folder, &self.scenario, &format);

@@ -50,7 +50,8 @@ impl<'a> MachineExecutor<'a> {
                 (case.clone(), run.clone(), violations.iter().find(|one| one.property == property)?.clone())
             }
             _ => {
-                let (case, mut simulator) = (self.machines.case(&example.origin), simulator(self.engine));
+                let case = self.machines.case(&example.origin);
+                let mut simulator = simulator(self.engine);
                 let run = simulator.simulate(&case);
                 let checked =
                     check_run(&run, &simulator.checkers_for(&case.scenario, &property), &budget_of(&case.scenario));
@@ -73,7 +74,8 @@ impl<'a> MachineExecutor<'a> {
     /// A varied run with the same anomaly as a run as written. It is far shorter, and therefore shrinks faster and further.
     fn shorter_example(&self, example: &Example) -> Option<Example> {
         let Origin::Written(first) = example.origin else { return None };
-        let (began, mut simulator) = (Instant::now(), simulator(self.engine));
+        let began = Instant::now();
+        let mut simulator = simulator(self.engine);
         let checkers = simulator.checkers(&self.machines.scenario);
         let seeds = (1..=SHORTER_SEEDS).map(|offset| Origin::Seed(first.wrapping_add(offset)));
         seeds.take_while(|_| began.elapsed() < self.shrink).find_map(|origin| {
@@ -100,7 +102,8 @@ impl<'a> MachineExecutor<'a> {
     /// The target's clock assumption, and whether this hunt's faults respect it.
     fn clock_assumption(&self) -> Option<String> {
         let Machines { scenario, extras, .. } = &self.machines;
-        let (assumes, drift) = (&scenario.target.facts().assumes, scenario.target.facts().clock_drift_ppm?);
+        let assumes = &scenario.target.facts().assumes;
+        let drift = scenario.target.facts().clock_drift_ppm?;
         let assumption = format!("the target's clock assumption ({assumes}, {drift} ppm)");
         let exceeding: Vec<&str> = extras.excessive_clock_faults().into_iter().map(Kind::name).collect();
         Some(if !exceeding.is_empty() {
@@ -190,7 +193,8 @@ impl HuntExecutor for MachineExecutor<'_> {
         let is_limit = Property::from_name(&example.anomaly.checker).is_limit();
         let shorter = if is_limit { None } else { self.shorter_example(example) };
         let example = shorter.as_ref().unwrap_or(example);
-        let (case, make) = (self.machines.case(&example.origin), || simulator(self.engine));
+        let case = self.machines.case(&example.origin);
+        let make = || simulator(self.engine);
         let shrunk = match is_limit {
             // A limit says nothing about a run with fewer operations or other faults.
             true => self.unshrunk(example, true).map(|run| Shrunk { complete: true, ..run }),

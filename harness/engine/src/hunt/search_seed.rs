@@ -30,7 +30,8 @@ pub(super) fn encode(first: u64, position: u64, limit: Option<u64>) -> Option<u6
 
 /// The first seed and the number of runs of the search that a seed stands for.
 pub(super) fn decode(seed: u64) -> Option<(u64, u64)> {
-    let (first, length) = ((seed >> LENGTH_BITS) % (1 << FIRST_SEED_BITS), seed % (1 << LENGTH_BITS));
+    let first = (seed >> LENGTH_BITS) % (1 << FIRST_SEED_BITS);
+    let length = seed % (1 << LENGTH_BITS);
     if seed >> (FIRST_SEED_BITS + LENGTH_BITS) != TAG || length <= SLACK {
         return None;
     }

@@ -30,8 +30,8 @@ fn folder_name(scenario: &Scenario) -> String {
 }
 
 fn settings(request: &HuntRequest) -> String {
-    let (backend, also) =
-        (request.backend.as_deref().unwrap_or(SIM), request.options.also.as_deref().unwrap_or_default());
+    let backend = request.backend.as_deref().unwrap_or(SIM);
+    let also = request.options.also.as_deref().unwrap_or_default();
     format!("duress {}\n--backend {backend}\n--also {}\n", env!("CARGO_PKG_VERSION"), also.join(","))
 }
 

@@ -119,7 +119,8 @@ pub fn check_small_cluster(
         let left = time.saturating_sub(started.elapsed());
         let search = SearchLimits { threads, max_states: 1_000_000, time: left.min(time / 2) };
         let outcome = duress_model_check::check(machines, small, bounds, &search, &mut |_| ());
-        let (nodes, states) = (text::count(target.nodes().into(), "node"), grouped(outcome.unique_states as u64));
+        let nodes = text::count(target.nodes().into(), "node");
+        let states = grouped(outcome.unique_states as u64);
         match verdict(&outcome) {
             Verdict::Valid => {
                 let description =

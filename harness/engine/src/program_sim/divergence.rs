@@ -34,7 +34,8 @@ pub fn compare_stops(runs: [&RunDir; 2]) -> Option<StopDivergence> {
 
 fn first_difference(logs: &[PathBuf; 2]) -> Option<(usize, [String; 2])> {
     let open = |log| Some(BufReader::new(File::open(log).ok()?).split(b'\n').map_while(Result::ok));
-    let (mut one, mut other) = (open(&logs[0])?, open(&logs[1])?);
+    let mut one = open(&logs[0])?;
+    let mut other = open(&logs[1])?;
     let pairs = std::iter::repeat_with(|| [one.next(), other.next()]).take_while(|pair| *pair != [None, None]);
     let (index, pair) = pairs.enumerate().find(|(_, [one, other])| one != other)?;
     let text = |line: Option<Vec<u8>>| String::from_utf8_lossy(line.as_deref().unwrap_or(b"(end of the run)")).into();

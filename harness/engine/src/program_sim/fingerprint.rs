@@ -209,7 +209,8 @@ impl RunFingerprint {
             (!items.is_empty()).then(|| format!("{name}: {}", text::list(&Vec::from_iter(items), MAX_LISTED)))
         };
         let [features, old_features] = [self, recorded].map(|one| BTreeSet::from_iter(one.cpu_features.split(' ')));
-        let (new_files, old_files) = (self.files_not_in(recorded), recorded.files_not_in(self));
+        let new_files = self.files_not_in(recorded);
+        let old_files = recorded.files_not_in(self);
         let others = [
             list("changed files", &new_files & &old_files),
             list("additional files", &new_files - &old_files),

@@ -53,7 +53,8 @@ impl Digests {
 
     /// Describes the first block of `lines` that differs. `noun` is the word for a line.
     fn first_difference(&self, lines: &[Line], noun: &str) -> Option<String> {
-        let (Digests(length, recorded), Digests(_, own)) = (self, Digests::new(lines, self.0));
+        let Digests(length, recorded) = self;
+        let Digests(_, own) = Digests::new(lines, self.0);
         if *recorded == own {
             return None;
         }
@@ -76,8 +77,10 @@ fn stored_events(directory: &RunDir) -> Vec<Event> {
 
 /// The history and the logs of a run.
 fn streams(directory: &RunDir) -> BTreeMap<String, Vec<Line>> {
-    let (mask, mut streams) = (directory.mask(), BTreeMap::new());
-    let (mut events, mut times) = (Vec::new(), Vec::new());
+    let mask = directory.mask();
+    let mut streams = BTreeMap::new();
+    let mut events = Vec::new();
+    let mut times = Vec::new();
     for event in stored_events(directory) {
         if matches!(event.kind, EventKind::Header(_)) {
             continue;

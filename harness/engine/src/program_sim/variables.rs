@@ -29,7 +29,8 @@ pub(super) fn differences(own: &BTreeMap<String, String>, recorded: &BTreeMap<St
     };
     let mut differences = Vec::new();
     for name in own.keys().chain(recorded.keys()).collect::<BTreeSet<_>>() {
-        let (now, then) = (own.get(name), recorded.get(name));
+        let now = own.get(name);
+        let then = recorded.get(name);
         // The files that a search path leads to are compared instead.
         let is_comparable = name != "PATH" && !(now.is_some() && then.is_some_and(|value| is_withheld(value)));
         if is_comparable && now != then {

@@ -231,7 +231,8 @@ impl<'a> Batch<'a> {
         pool::for_each(jobs, scenarios.len(), &|index| {
             let Some(_permit) = self.admission.wait(&|| !self.is_stopped()) else { return false };
             notify(BatchEvent::Started { index });
-            let (scenario, never) = (&scenarios[index], &|| false);
+            let scenario = &scenarios[index];
+            let never = &|| false;
             let run = self.launch(scenario, &scenario.name, None, never);
             let run = self.prune(if run.is_suspect() { self.confirm(scenario, run, never) } else { run });
             notify(BatchEvent::Finished { index, run: &run });
@@ -345,7 +346,9 @@ impl<'a> Batch<'a> {
         is_overdue: &(dyn Fn() -> bool + Sync),
         work: &dyn Fn(&Launch<'_>) -> T,
     ) -> T {
-        let (path, active, is_simulated) = (directory.path(), &self.active, self.is_simulated());
+        let path = directory.path();
+        let active = &self.active;
+        let is_simulated = self.is_simulated();
         let scope = if self.is_varied(scenario) { Scope::Varied } else { Scope::AsWritten };
         let options = LaunchOptions { scope, is_control: self.is_control, ..LaunchOptions::QUIET };
         let result = std::thread::scope(|scope| {
@@ -363,7 +366,9 @@ impl<'a> Batch<'a> {
                 }
             });
             // A sandbox dies with the thread that started it, so this thread waits for it.
-            let (engine, backend, prepared) = (&self.engine, self.backend, &*self.prepared);
+            let engine = &self.engine;
+            let backend = self.backend;
+            let prepared = &*self.prepared;
             work(&Launch { engine, backend, directory, scenario, options, prepared, surroundings: &self.surroundings })
         });
         lock(&self.active.runs).retain(|own, _| !own.starts_with(path));

@@ -17,7 +17,8 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Option<CommandPlan>, Failure> 
         [part] => part,
         _ => return Err(Failure::Usage("the workloads `commands`, `templates` and `tests` cannot be combined".into())),
     };
-    let (options, facts) = (&part.options, scenario.target.facts());
+    let options = &part.options;
+    let facts = scenario.target.facts();
     let listed = |(name, command): &(SmolStr, Opts)| {
         let words = command.words("command").iter().map(ToString::to_string).collect();
         let (step, nodes) = match command.maybe_text("on") {
@@ -100,7 +101,8 @@ fn health_checks(scenario: &Scenario) -> Vec<TestCommand> {
     let mut all = Vec::new();
     for service in services.iter().filter(|service| !service.is_job) {
         for (node, label) in service.labels() {
-            let (name, nodes) = (format!("health of {label}").into(), scenario.target.nodes_named(node));
+            let name = format!("health of {label}").into();
+            let nodes = scenario.target.nodes_named(node);
             all.push(TestCommand { name, kind: CommandKind::Eventually, step: Step::Health, nodes });
         }
     }

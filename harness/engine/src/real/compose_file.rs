@@ -131,7 +131,8 @@ fn write_outline(engine: &Engine, file: &Path, target: &str, scenario: &Scenario
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => "already exists",
         Err(error) => return Err(Failure::infrastructure(&format!("cannot write {}", file.display()), error)),
     };
-    let (name, command) = (file.display(), engine.frontend().command_line("run", file));
+    let name = file.display();
+    let command = engine.frontend().command_line("run", file);
     Ok(format!("{name} {state}: fill in its workload, and use `{command}`"))
 }
 

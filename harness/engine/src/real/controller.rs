@@ -54,7 +54,8 @@ impl Controller {
 
     /// Removes `workload.rate` from the generator. An interactive run paces its load itself, and may exceed that rate.
     pub fn remove_rate_limit(&mut self, engine: &Engine) {
-        let (seed, directory) = (self.assembled.plan.config.seed, Some(self.directory.path()));
+        let seed = self.assembled.plan.config.seed;
+        let directory = Some(self.directory.path());
         self.assembled.generator = assemble::unpaced_generator(engine, &self.scenario, seed, directory);
     }
 

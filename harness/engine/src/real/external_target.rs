@@ -49,7 +49,8 @@ impl ExternalTarget {
     /// The target of a scenario.
     pub(super) fn new(scenario: &Scenario, adapter: &'static dyn ProgramAdapter) -> ExternalTarget {
         let target = &scenario.target;
-        let (options, facts) = (target.options().clone(), target.facts());
+        let options = target.options().clone();
+        let facts = target.facts();
         // A hunt adds triggers with a timeout to an earlier run, which must repeat until then.
         let is_log_trigger = |fault: &TimedFault| {
             matches!(fault.when.as_ref().map(Trigger::event), Some(Trigger::Logs { .. })) && !fault.has_timeout()
@@ -137,7 +138,8 @@ impl Target for ExternalTarget {
         env.extend(
             self.sdk_seed.map(|seed| (SEED_VARIABLE.into(), seed.derive(&self.names[node]).0.to_string().into())),
         );
-        let (adapter, monitor_args) = (self.adapter, self.internal_args("attend", &monitor));
+        let adapter = self.adapter;
+        let monitor_args = self.internal_args("attend", &monitor);
         let function = (!adapter.monitor_needs_host(&monitor))
             .then(|| Box::new(move |control| adapter.run_monitor(monitor, control)) as MonitorFunction);
         let monitor = Some(MonitorPlan { args: monitor_args, function });

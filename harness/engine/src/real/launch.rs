@@ -275,7 +275,8 @@ impl Launch<'_> {
 
     /// Starts the controller of `run` in the backend's sandbox, and waits for it. Requests to stop `owner` reach it.
     fn enter(&self, run: &RunDir, owner: &RunDir, is_preparation: bool) -> Result<Ended, Failure> {
-        let (&Launch { engine, backend, options, .. }, directory) = (self, run.path());
+        let &Launch { engine, backend, options, .. } = self;
+        let directory = run.path();
         crate::files::write(&directory.join(RunDir::BACKEND), format!("{}\n", backend.name()).as_bytes())?;
         let mut args: Vec<OsString> =
             vec!["inside".into(), "--run".into(), directory.into(), "--backend".into(), backend.name().into()];

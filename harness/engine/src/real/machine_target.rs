@@ -169,7 +169,8 @@ impl Target for MachineTarget {
     }
 
     fn moved(&self, node: usize, addresses: &[Ipv4Addr]) -> Option<AddressChange> {
-        let (id, address) = (NodeId(node as u16), *addresses.get(node)?);
+        let id = NodeId(node as u16);
+        let address = *addresses.get(node)?;
         let [peer, http] = [PEER_PORT, HTTP_PORT].map(|port| SocketAddr::from((address, port)));
         Some(AddressChange {
             for_nodes: Some(payload(&NodeCommand::Moved { node: id, peer, http })),

@@ -96,7 +96,8 @@ fn transactions(kind: TransactionKind, level: Level) -> OnlineCheck {
     /// The time limit of one check. A later check may still find a violation quickly.
     const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
     let mut events: Vec<Event> = Vec::new();
-    let (mut ended, mut next) = (0, MIN_BATCH);
+    let mut ended = 0;
+    let mut next = MIN_BATCH;
     Box::new(move |event| {
         match &event.kind {
             EventKind::Invoke(invocation) if invocation.op.f == Function::Txn => events.push(event.clone()),
@@ -125,7 +126,8 @@ mod tests {
 
     /// The checker's result after each event of a write followed by a read.
     fn results_for(read: Value) -> Vec<bool> {
-        let (write, read_it) = (RegisterOp::Write(Value::Int(1)).on("x"), RegisterOp::Read.on("x"));
+        let write = RegisterOp::Write(Value::Int(1)).on("x");
+        let read_it = RegisterOp::Read.on("x");
         let mut checker = registers();
         let mut step = |kind| checker(&Event { time: Time(0), kind });
         let mut results = Vec::new();
@@ -153,7 +155,8 @@ mod tests {
                     vec![micro("r", read), micro("append", Value::Int(*number))],
                 )
             };
-            let (op, process) = (txn(Value::Nil), Process(1));
+            let op = txn(Value::Nil);
+            let process = Process(1);
             let invoke = EventKind::Invoke(Invocation { process, client: None, op: op.clone() });
             let result = txn(list(seen)).value;
             let outcome = Outcome::Ok;

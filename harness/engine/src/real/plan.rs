@@ -86,7 +86,9 @@ fn redelivery(scenario: &Scenario) -> Option<Redelivery> {
 
 /// Runs the scenario's checkers on a run that is in progress. Checker programs wait for its end.
 fn round_check(engine: &Engine, scenario: &Scenario, directory: &Path) -> RoundCheck {
-    let (engine, mut scenario, directory) = (engine.clone(), scenario.clone(), directory.to_owned());
+    let engine = engine.clone();
+    let mut scenario = scenario.clone();
+    let directory = directory.to_owned();
     scenario.checkers.iter_mut().for_each(|checkers| checkers.retain(|checker| !checker.is_program()));
     let searched = Mutex::default();
     Arc::new(move || {

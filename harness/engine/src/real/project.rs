@@ -110,7 +110,8 @@ pub fn scenario_for_command(engine: &Engine, command: &[String], options: &Optio
         "faults": "none",
     });
     let yaml = serde_yaml::to_string(&document).map_err(|error| Failure::Usage(error.to_string()))?;
-    let (path, overrides) = (here.join("test.yaml"), options.overrides().map_err(usage)?);
+    let path = here.join("test.yaml");
+    let overrides = options.overrides().map_err(usage)?;
     Scenario::parse(&yaml, &path.to_string_lossy(), &overrides, &engine.definitions()).map_err(usage)
 }
 
@@ -200,7 +201,8 @@ pub fn try_tests(
     time_limit: Option<Duration>,
 ) -> Result<Option<UnrepeatableTests>, Failure> {
     // The seed is fixed, so that all shards of a hunt come to the same result.
-    let (name, time) = (format!("{}-trial", scenario.name), Duration::from_secs(1));
+    let name = format!("{}-trial", scenario.name);
+    let time = Duration::from_secs(1);
     let mut trial = Scenario { name, duration: time, faults: Faults::None, seed: Some(0), ..scenario.clone() };
     schedule_tests(&mut trial, "trial")?;
     let batch = Batch::new(engine, preflight::backend(engine, backend)?, out, Some(1), Keep::Failures);

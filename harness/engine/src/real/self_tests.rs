@@ -16,7 +16,8 @@ pub(super) fn plan(engine: &Engine, scenario: &Scenario) -> Result<Vec<SelfTest>
     if !engine.target_of(scenario)?.programs().is_some_and(|programs| programs.tests_client(options)) {
         return Ok(Vec::new());
     }
-    let (mut tests, mut slot) = (Vec::new(), 0);
+    let mut tests = Vec::new();
+    let mut slot = 0;
     for part in scenario.workload.parts() {
         tests.extend(on_own_key(scenario, &part).or_else(|| first_update(scenario, &part, slot)));
         slot += usize::from(part.concurrency());
@@ -25,9 +26,11 @@ pub(super) fn plan(engine: &Engine, scenario: &Scenario) -> Result<Vec<SelfTest>
 }
 
 fn on_own_key(scenario: &Scenario, part: &Workload) -> Option<SelfTest> {
-    let (functions, facts) = (part.plugin.functions(&part.options), scenario.target.facts());
+    let functions = part.plugin.functions(&part.options);
+    let facts = scenario.target.facts();
     let [writes, cas, delete] = ["write", "cas", "delete"].map(|name| functions.contains(&name));
-    let (any_key, options) = (facts.probe == "write", &part.options);
+    let any_key = facts.probe == "write";
+    let options = &part.options;
     Some(match part.kind() {
         "register" if (writes || cas) && facts.serves("write") => {
             SelfTest::Register(RegisterTest { cas, delete, any_key })
@@ -46,7 +49,8 @@ fn first_update(scenario: &Scenario, part: &Workload, slot: usize) -> Option<Sel
     if !scenario.steps.is_empty() {
         return None;
     }
-    let (object, is_deferred) = (tested_object(part, slot)?, is_deferred(part));
+    let object = tested_object(part, slot)?;
+    let is_deferred = is_deferred(part);
     let delay = if is_deferred { scenario.limits.recovery.min(MAX_JOB_DELAY) } else { scenario.limits.recovery };
     Some(SelfTest::FirstUpdate(UpdateTest {
         slot,

@@ -170,7 +170,8 @@ pub(super) fn stretched(engine: &Engine, repro: &MachineRepro, source: ReproSour
         let number = faults.len() as u64 + 1;
         renumbered.insert(timed.number, number);
         let shortest = Duration::from_millis((fault.kind().needs_duration() || !timed.duration.is_zero()).into());
-        let (at, duration) = (timed.at * stretch, (timed.duration * stretch).max(shortest));
+        let at = timed.at * stretch;
+        let duration = (timed.duration * stretch).max(shortest);
         faults.push(TimedFault { when: timed.when.clone(), ..TimedFault::new(number, at, duration, fault) });
     }
     for fault in &mut faults {

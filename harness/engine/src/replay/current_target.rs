@@ -48,8 +48,8 @@ impl TargetOrigin {
     ) -> Result<Scenario, Failure> {
         let mut yaml = repro.to_yaml();
         if checkout.root.join(&checkout.file).is_file() {
-            let (source, recorded) =
-                (checkout.root.join(&self.source).components().collect::<PathBuf>(), target_of(repro));
+            let source = checkout.root.join(&self.source).components().collect::<PathBuf>();
+            let recorded = target_of(repro);
             let mut current = written_target(engine, &source, &recorded)?;
             if is_compose(&recorded) {
                 restore(&mut current, &recorded, &PROJECT_NAME.map(String::from));
@@ -58,7 +58,8 @@ impl TargetOrigin {
             for path in &self.kept {
                 restore(&mut current, &recorded, &repro.target.upgrade_path(path));
             }
-            let (kept, changed) = (differences(&before, &current), differences(&recorded, &current));
+            let kept = differences(&before, &current);
+            let changed = differences(&recorded, &current);
             if !kept.is_empty() {
                 engine.warn(&format!("note: the repro overrides the checkout's values of {}", names(&kept)));
             }
@@ -67,7 +68,8 @@ impl TargetOrigin {
                 yaml = with_target(&yaml, current).map_err(|error| Failure::Usage(error.to_string()))?;
             }
         }
-        let (name, overrides) = ("the repro with the checkout's target", options.overrides().map_err(usage)?);
+        let name = "the repro with the checkout's target";
+        let overrides = options.overrides().map_err(usage)?;
         let mut scenario = Scenario::parse(&yaml, name, &overrides, &engine.definitions()).map_err(usage)?;
         assemble::allow_programs(&mut scenario);
         Ok(scenario)

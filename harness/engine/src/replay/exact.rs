@@ -137,7 +137,8 @@ fn without_the_violation(repro: &MachineRepro, checked: &RunCheck, same: bool) -
 }
 
 fn explain_difference(repro: &MachineRepro, source: ReproSource) -> String {
-    let (then, now) = (&repro.version, program::version());
+    let then = &repro.version;
+    let now = program::version();
     match source {
         ReproSource::StoredRun => "The bundle has no repro file, so the stored scenario was simulated again.".into(),
         ReproSource::File { edited: Some(true) } => "The file was edited after it was written.".into(),

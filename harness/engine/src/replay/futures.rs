@@ -42,7 +42,8 @@ impl ProgramRepro {
     /// show the recorded violation.
     pub fn branch(&self, batch: &Batch<'_>, replay: &ProgramReplay, futures: u32) -> Result<Option<Branches>, Failure> {
         let Some(anomaly) = &self.anomaly().filter(|anomaly| shows(&replay.checked, anomaly)) else { return Ok(None) };
-        let (scenario, events) = (&self.scenario, replay.checked.events());
+        let scenario = &self.scenario;
+        let events = replay.checked.events();
         if scenario.rounds().count() > 1 {
             return Err(Failure::Usage(
                 "--branch needs a repro with one round, and this one has `limits.round`".into(),
@@ -108,7 +109,8 @@ impl Brancher<'_> {
 
     /// The scenario of one future.
     fn future(&self, moment: Time, seed: Seed) -> Scenario {
-        let (scenario, now) = (self.scenario, micros(Duration::from_nanos(moment.0 - self.past.main_began.0)) + TICK);
+        let scenario = self.scenario;
+        let now = micros(Duration::from_nanos(moment.0 - self.past.main_began.0)) + TICK;
         let mut faults = scenario.schedule(Seed(scenario.seed.unwrap_or_default())).faults().to_vec();
         faults.sort_by_key(|timed| timed.number);
         for timed in &mut faults {
@@ -137,7 +139,8 @@ impl Brancher<'_> {
 
     /// A delay between each node and every other host.
     fn delay(&self, by: Duration) -> Fault {
-        let (nodes, hosts) = (self.scenario.node_names(), self.scenario.host_names());
+        let nodes = self.scenario.node_names();
+        let hosts = self.scenario.host_names();
         let pairs = nodes.iter().flat_map(|node| hosts.iter().map(move |host| (node.clone(), host.clone())));
         let links = pairs.filter(|(node, host)| node < host || !nodes.contains(host)).collect();
         let effect = LinkFault::Delay { by, jitter: Duration::ZERO, shape: DelayDistribution::Constant };

@@ -73,10 +73,13 @@ impl ReplayPlanner<'_> {
         let Some(backend) = self.backend.filter(|name| *name != SIM) else {
             return self.require_stored_times().map(|()| ReplayPlan::Machines(Box::new(repro), source));
         };
-        let (backend, stretch) = (real::backend(self.engine, backend)?, self.stretch.unwrap_or(DEFAULT_STRETCH));
+        let backend = real::backend(self.engine, backend)?;
+        let stretch = self.stretch.unwrap_or(DEFAULT_STRETCH);
         let scenario = cluster::stretched(self.engine, &repro, source, stretch);
-        let (property, stretch) = (repro.property, Some(stretch));
-        let (other_version, provenance) = (None, Provenance::default());
+        let property = repro.property;
+        let stretch = Some(stretch);
+        let other_version = None;
+        let provenance = Provenance::default();
         Ok(ReplayPlan::Cluster(Box::new(ClusterReplay {
             backend,
             scenario,
@@ -136,7 +139,8 @@ impl ReplayPlanner<'_> {
     /// Plans the replay of a shrunk scenario from real processes or simulated programs, which is stored in `file`.
     fn processes(&self, bytes: &[u8], name: &str, header: ReproHeader, file: &Path) -> Result<ReplayPlan, Failure> {
         let backend = self.select_backend("repro", header.simulation.is_some())?;
-        let (mut text, plugins) = (String::from_utf8_lossy(bytes).into_owned(), self.engine.definitions());
+        let mut text = String::from_utf8_lossy(bytes).into_owned();
+        let plugins = self.engine.definitions();
         // Full validation reads the files that the scenario names, so it waits for consent too.
         self.authorize(&mut Scenario::parse_stored(&text, name, &plugins).map_err(usage)?)?;
         let mut provenance = Provenance::default();

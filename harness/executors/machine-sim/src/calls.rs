@@ -12,12 +12,15 @@ impl ActiveRun<'_> {
     pub(crate) fn send_request(&mut self, slot: u32, node: usize, timeout: u64) {
         let nodes = self.plan.config.nodes.len();
         let state = &mut self.s.slots[slot as usize];
-        let (client, attempt) = (state.session.client, state.attempt);
+        let client = state.session.client;
+        let attempt = state.attempt;
         let Some(pending) = &mut state.pending else { return };
         pending.waiting = true;
         let host = nodes + client;
-        let (forward, back) = (self.s.links.open(host, node), self.s.links.open(node, host));
-        let (up, incarnation) = (self.s.nodes[node].up(), self.s.nodes[node].incarnation);
+        let forward = self.s.links.open(host, node);
+        let back = self.s.links.open(node, host);
+        let up = self.s.nodes[node].up();
+        let incarnation = self.s.nodes[node].incarnation;
         let idle = &mut self.s.idle[client * nodes + node];
         let reused = idle.count > 0 && ((up && idle.incarnation == incarnation) || !(forward && back));
         if reused {
@@ -123,7 +126,8 @@ impl ActiveRun<'_> {
         let Some(state) = self.s.slots.get(slot as usize).filter(waiting) else {
             return self.machines.free(response);
         };
-        let (client, attempt) = (state.session.client, state.attempt);
+        let client = state.session.client;
+        let attempt = state.attempt;
         let host = self.plan.config.nodes.len() + client;
         if self.s.links.passes(usize::from(from), host) {
             let (delay, fate) = self.travel(usize::from(from), host, &response);

@@ -101,7 +101,8 @@ impl ActiveRun<'_> {
         state.session.begin();
         state.operations += 1;
         state.attempt = state.attempt.wrapping_add(1);
-        let (client, operation) = (state.session.client, state.operations);
+        let client = state.session.client;
+        let operation = state.operations;
         let attempt = state.attempt;
         state.pending = Some(PendingOperation {
             op: op.clone(),
@@ -141,7 +142,8 @@ impl ActiveRun<'_> {
         for slot in 0..self.s.slots.len() {
             let state = &self.s.slots[slot];
             if let (true, Some(pending)) = (state.session.client == client, &state.pending) {
-                let (invoked, operation) = (pending.invoked, state.operations);
+                let invoked = pending.invoked;
+                let operation = state.operations;
                 self.schedule_operation_timeout(slot as u32, invoked, operation);
             }
         }
@@ -338,7 +340,8 @@ impl ActiveRun<'_> {
         let state = &mut self.s.slots[slot as usize];
         if state.alarm_at.is_none_or(|alarm| alarm > state.timeout_at) {
             state.alarm_at = Some(state.timeout_at);
-            let (at, attempt) = (state.timeout_at, state.attempt);
+            let at = state.timeout_at;
+            let attempt = state.attempt;
             self.at(at, Event::Client { slot, attempt, input: ClientInput::Timeout });
         }
     }
@@ -355,10 +358,12 @@ impl ActiveRun<'_> {
         if let SlotPurpose::Membership { node } = state.purpose {
             return self.change_answered(node, done);
         }
-        let (begun, leases) = (Duration::from_nanos(pending.begun), &mut self.s.hosts[state.session.client].machine);
+        let begun = Duration::from_nanos(pending.begun);
+        let leases = &mut self.s.hosts[state.session.client].machine;
         leases.learn_as(state.session.process, &pending.op, done.outcome, &done.result, begun);
         let completion = state.session.complete(pending.op, done, self.machines.sticky(), &self.plan.config.nodes);
-        let (purpose, outcome) = (state.purpose, completion.outcome);
+        let purpose = state.purpose;
+        let outcome = completion.outcome;
         if purpose != SlotPurpose::Workload {
             state.last_error = completion.error.clone().unwrap_or_default();
         }

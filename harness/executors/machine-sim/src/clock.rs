@@ -43,7 +43,8 @@ fn scaled(true_time: u64, ppm: i32) -> u64 {
         return true_time;
     }
     // Split the product so that 64 bits suffice for any run and rate.
-    let (millions, rest) = (true_time as i64 / MILLION, true_time as i64 % MILLION);
+    let millions = true_time as i64 / MILLION;
+    let rest = true_time as i64 % MILLION;
     let ppm = i64::from(ppm);
     true_time.saturating_add_signed(millions * ppm + (rest * ppm).div_euclid(MILLION))
 }
@@ -144,7 +145,8 @@ impl Clock {
             return now.saturating_add(NEVER);
         }
         // Round up, and add one for intermediate rounding, so that a timer never fires early by the node's own clock.
-        let (whole, rest) = (left / rate, left % rate);
+        let whole = left / rate;
+        let rest = left % rate;
         now.saturating_add(whole.saturating_mul(MILLION as u64)).saturating_add(rest * MILLION as u64 / rate + 2)
     }
 
@@ -355,7 +357,8 @@ mod tests {
             steps in proptest::collection::vec((any_change(), 0u64..3_000_000_000, any::<bool>()), 1..12),
         ) {
             let mut clock = Clock::new(-77, own);
-            let (mut now, mut last) = (0, 0);
+            let mut now = 0;
+            let mut last = 0;
             let mut active = Vec::new();
             for ((clocks, change), pause, heal) in steps {
                 now += pause;

@@ -55,7 +55,8 @@ impl ActiveRun<'_> {
             _ => 0,
         };
         let size = HEADERS.saturating_add(u32::try_from(size).unwrap_or(u32::MAX));
-        let (key, now) = (self.s.links.key(link), self.s.now);
+        let key = self.s.links.key(link);
+        let now = self.s.now;
         self.s.links.faults.apply(self.s.seed, (link, key), number, size, now)
     }
 
@@ -199,7 +200,8 @@ impl ActiveRun<'_> {
     fn deliver(&mut self, from: usize, to: usize, message: ValueHandle) {
         let link = self.s.links.link(from, to);
         let number = self.s.links.number(link);
-        let (key, ordinary) = (self.s.links.key(link), self.s.links.is_derandomized(link, number));
+        let key = self.s.links.key(link);
+        let ordinary = self.s.links.is_derandomized(link, number);
         let drawn = match ordinary {
             true => self.s.links.latency.middle(),
             false => self.s.links.latency.draw(self.decide(topic::LATENCY, key, number)),
@@ -293,7 +295,8 @@ impl ActiveRun<'_> {
         let forward = self.s.links.passes(from, to);
         let back = self.s.links.open(to, from);
         let peer = &self.s.nodes[to];
-        let (peer_up, peer_incarnation) = (peer.up(), peer.incarnation);
+        let peer_up = peer.up();
+        let peer_incarnation = peer.incarnation;
         // A paused process does not connect.
         let down = matches!(self.s.links.connections[at].state, ConnectionState::Down { .. });
         let connects = down && forward && back && peer_up && !self.s.nodes[from].stopped && self.connects(from, to);

@@ -328,7 +328,8 @@ impl Disk {
     /// A power loss in which one unsynced record reads as zeros while the later ones reached the disk. With
     /// `torn`, the second half of the last record is missing too. Requires [`can_reorder`](Self::can_reorder).
     pub(crate) fn reorder(&mut self, torn: bool, position: Decision, logs: &mut dyn Logs) {
-        let (first, appends) = (self.log.len(), self.pending_appends());
+        let first = self.log.len();
+        let appends = self.pending_appends();
         self.commit(appends, logs);
         self.discard_pending(logs);
         let (mut bytes, starts) = self.bytes(logs);

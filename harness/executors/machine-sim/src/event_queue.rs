@@ -147,7 +147,8 @@ impl<T> EventQueue<T> {
             self.now = entry.at >> (level * DIGIT) << (level * DIGIT);
         }
         while let Some(entry) = self.entries.get_mut(next as usize) {
-            let (at, this) = (entry.at, next);
+            let at = entry.at;
+            let this = next;
             next = std::mem::replace(&mut entry.next, NONE);
             self.insert(at, this);
         }

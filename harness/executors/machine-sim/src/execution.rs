@@ -164,7 +164,8 @@ impl Controls<'_, '_> {
     /// Faults of links may then be injected or healed at any time between that event and the step. They
     /// do not change the step itself, so they can intercept its effects.
     pub fn interceptable_since(&self) -> Option<Duration> {
-        let (state, activity) = (&self.0.s, &self.0.s.activity);
+        let state = &self.0.s;
+        let activity = &self.0.s.activity;
         activity.deferred.and(activity.previous_event.checked_sub(state.main_began)).map(Duration::from_nanos)
     }
 
@@ -192,7 +193,8 @@ impl Controls<'_, '_> {
     /// Adds a fault to the schedule, during the main phase. Its number must be new, and its time in the future or
     /// after [`interceptable_since`](Self::interceptable_since).
     pub fn inject(&mut self, fault: TimedFault) {
-        let (at, number) = (fault.at, fault.number);
+        let at = fault.at;
+        let number = fault.number;
         self.0.s.scheduler.extend(fault, self.0.s.main_began);
         self.wake_scheduler(at, FaultTimer::Inject { number });
     }
@@ -203,8 +205,10 @@ impl Controls<'_, '_> {
     }
 
     fn wake_scheduler(&mut self, at: Duration, timer: FaultTimer) {
-        let (run, event) = (&mut *self.0, Event::SchedulerTimer(timer));
-        let (at, now) = (run.s.main_began + nanos(at), run.s.now);
+        let run = &mut *self.0;
+        let event = Event::SchedulerTimer(timer);
+        let at = run.s.main_began + nanos(at);
+        let now = run.s.now;
         if at >= now {
             return run.at(at, event);
         }

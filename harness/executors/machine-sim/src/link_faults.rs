@@ -214,7 +214,8 @@ mod tests {
                     *count += u32::from(hit);
                 }
             }
-            let (p, n) = (f64::from(share) / 1e6, 1e5);
+            let p = f64::from(share) / 1e6;
+            let n = 1e5;
             let tolerance = 4.5 * (n * p * (1.0 - p)).sqrt();
             assert!(
                 found.iter().all(|count| (f64::from(*count) - n * p).abs() <= tolerance),

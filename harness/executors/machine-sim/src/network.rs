@@ -268,7 +268,8 @@ impl Links {
     #[inline]
     pub(crate) fn key(&self, link: usize) -> u64 {
         // A 32-bit division is faster.
-        let (from, to) = (link as u32 / self.hosts as u32, link as u32 % self.hosts as u32);
+        let from = link as u32 / self.hosts as u32;
+        let to = link as u32 % self.hosts as u32;
         host_key(from as usize, self.nodes) << 16 | host_key(to as usize, self.nodes)
     }
 

@@ -47,7 +47,8 @@ impl ActiveRun<'_> {
 
     /// A node's process has started.
     pub(crate) fn started(&mut self, node: u16, start: u32) {
-        let (id, index) = (NodeId(node), usize::from(node));
+        let id = NodeId(node);
+        let index = usize::from(node);
         let corrupted = self.decide(topic::CORRUPT, u64::from(node), u64::from(start));
         let state = &mut self.s.nodes[index];
         if !state.starting || state.starts != start {
@@ -197,11 +198,10 @@ impl ActiveRun<'_> {
 
     /// Handles a fencing request: kills the victim and notifies the requester.
     pub(crate) fn fence(&mut self, requester: u16, incarnation: u32, victim: u16) {
-        let (requester_state, state) = (&self.s.nodes[usize::from(requester)], self.s.nodes.get(usize::from(victim)));
-        let (requester_alive, victim_running) = (
-            requester_state.up() && requester_state.incarnation == incarnation,
-            state.is_some_and(|node| node.up() || node.starting),
-        );
+        let requester_state = &self.s.nodes[usize::from(requester)];
+        let state = self.s.nodes.get(usize::from(victim));
+        let requester_alive = requester_state.up() && requester_state.incarnation == incarnation;
+        let victim_running = state.is_some_and(|node| node.up() || node.starting);
         match FenceDecision::decide(
             self.s.nodes.len(),
             requester.into(),

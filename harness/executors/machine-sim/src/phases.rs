@@ -243,7 +243,8 @@ impl ActiveRun<'_> {
     /// The next round of repeated reads. Unless the history is streamed, a new tracker reads it each time, so that a
     /// rewind need not restore one.
     fn next_round(&mut self) -> Option<(Duration, Vec<FinalOp>)> {
-        let (now, mut new) = (self.now(), self.s.write_tracker.as_ref()?.0());
+        let now = self.now();
+        let mut new = self.s.write_tracker.as_ref()?.0();
         let tracker = self.tracker.as_deref().unwrap_or_else(|| {
             self.s.history.iter().for_each(|event| new.record(&event.kind));
             &*new
@@ -272,7 +273,8 @@ impl ActiveRun<'_> {
 
     /// Records the number and total size of the messages sent between nodes so far.
     fn count_messages(&mut self) {
-        let (messages, bytes) = (self.s.stats.messages, self.plan.count_bytes.then_some(self.s.stats.bytes));
+        let messages = self.s.stats.messages;
+        let bytes = self.plan.count_bytes.then_some(self.s.stats.bytes);
         for (metric, count) in [("messages", Some(messages)), ("bytes", bytes)] {
             if let Some(count) = count {
                 let sample = Sample { host: "nodes".into(), what: metric.into(), value: count as f64 };

@@ -20,7 +20,8 @@ impl ActiveRun<'_> {
         }
         self.s.final_hash.get_or_insert(self.s.digest.value());
         self.watch = None;
-        let (working, now) = (std::mem::take(&mut self.s.working), Duration::from_nanos(self.s.now));
+        let working = std::mem::take(&mut self.s.working);
+        let now = Duration::from_nanos(self.s.now);
         let test = ClosingTest::new(working, self.s.repeats.is_current(), &self.plan.config, &mut self.sessions, now);
         // The workload has ended, so its first slot is free.
         self.s.slots[0].purpose = SlotPurpose::SelfTest;
@@ -41,7 +42,8 @@ impl ActiveRun<'_> {
 
     pub(crate) fn self_test_answered(&mut self, completion: &Completion) {
         let Some(closing) = &mut self.s.closing else { return };
-        let (session, now) = (self.s.slots[0].session, Duration::from_nanos(self.s.now));
+        let session = self.s.slots[0].session;
+        let now = Duration::from_nanos(self.s.now);
         let pause = closing.test.completed(session, completion, self.generator, now);
         self.after(nanos(pause), Event::SelfTest);
     }

@@ -137,7 +137,8 @@ impl<'a> ActiveRun<'a> {
         generator: &'a mut dyn Generator,
         watch: Option<&'a mut dyn SimObserver>,
     ) -> ActiveRun<'a> {
-        let (lifecycle, sessions) = (Lifecycle::new(&plan.config, Profile::SIMULATED), Sessions::new(&plan.config));
+        let lifecycle = Lifecycle::new(&plan.config, Profile::SIMULATED);
+        let sessions = Sessions::new(&plan.config);
         ActiveRun {
             s: state,
             machines,
@@ -200,7 +201,8 @@ impl<'a> ActiveRun<'a> {
 
     /// Takes the history and the statistics of a run that has ended.
     pub(crate) fn result(&mut self, ended: SimOutcome) -> SimRun {
-        let (state, plan) = (&mut *self.s, self.plan);
+        let state = &mut *self.s;
+        let plan = self.plan;
         state.stats.simulated = Duration::from_nanos(state.now);
         let numbers = match plan.numbering {
             Numbering::Recorded | Numbering::Replayed(_) => {

@@ -87,7 +87,8 @@ impl ActiveRun<'_> {
     }
 
     fn node_input(&mut self, node: u16, input: NodeInput) {
-        let (id, node_index) = (NodeId(node), usize::from(node));
+        let id = NodeId(node);
+        let node_index = usize::from(node);
         let current = self.s.nodes[node_index].incarnation;
         match input {
             NodeInput::Message { from, incarnation, message, waited } => {
@@ -159,7 +160,8 @@ impl ActiveRun<'_> {
         let Timer { number, deadline, .. } = state.timers[at];
         if state.clock.monotonic(now) < deadline {
             // The clock has slowed since the timer was scheduled.
-            let (when, incarnation) = (state.clock.true_time_of(deadline, now), state.incarnation);
+            let when = state.clock.true_time_of(deadline, now);
+            let incarnation = state.incarnation;
             return self.at(when, Event::Node { node, input: NodeInput::Timer { incarnation, generation } });
         }
         state.timers.swap_remove(at);
@@ -187,7 +189,8 @@ impl ActiveRun<'_> {
     fn begin_sync(&mut self, node: u16, through: u64) {
         let state = &mut self.s.nodes[usize::from(node)];
         state.disk.calls.syncs_begun += 1;
-        let (slower, incarnation) = (nanos(state.disk.sync_delay()), state.incarnation);
+        let slower = nanos(state.disk.sync_delay());
+        let incarnation = state.incarnation;
         let own = self.s.links.link(node.into(), node.into());
         let syncs = self.s.links.number(own);
         let delay = self.s.sync.draw(self.decide(topic::SYNC, u64::from(node), syncs)) + slower;
@@ -281,7 +284,8 @@ impl ActiveRun<'_> {
                     Some(set) => *set = timer,
                     None => state.timers.push(timer),
                 }
-                let (when, incarnation) = (state.clock.true_time_of(deadline, now), state.incarnation);
+                let when = state.clock.true_time_of(deadline, now);
+                let incarnation = state.incarnation;
                 self.at(when, Event::Node { node, input: NodeInput::Timer { incarnation, generation } });
             }
             Effect::CancelTimer { timer } => self.s.nodes[node_index].timers.retain(|set| set.number != timer),
@@ -304,7 +308,8 @@ impl ActiveRun<'_> {
                 }
             }
             Effect::Respond { id, response } => {
-                let (slot, attempt) = ((id.0 >> 16 & 0xffff) as u32, (id.0 & 0xffff) as u32);
+                let slot = (id.0 >> 16 & 0xffff) as u32;
+                let attempt = (id.0 & 0xffff) as u32;
                 self.observe(|machines| SimEvent::Answer { node: NodeId(node), response: machines.show(&response) });
                 self.transmit_response(node, slot, attempt, 0, response);
             }
@@ -371,7 +376,8 @@ impl ActiveRun<'_> {
         if changed {
             let report = self.node_report(node, &status);
             self.record(EventKind::Observation(report));
-            let (role, now) = (status.role, self.s.now);
+            let role = status.role;
+            let now = self.s.now;
             let commands = self.s.scheduler.role(node.into(), role_name(role), role.leads(), status.term, now);
             self.execute_commands(commands);
             self.status_changed(node, &status);

@@ -67,7 +67,8 @@ impl ModelCluster {
         }
         actions.extend(state.answers.keys().map(|id| ModelAction::Receive { id: *id }));
         for (client, script) in state.clients.iter().zip(&self.bounds.clients).enumerate() {
-            let (client, (progress, script)) = (client as u8, script);
+            let client = client as u8;
+            let (progress, script) = script;
             let next = progress.attempts == 0 && usize::from(progress.ended) < script.len();
             let again = progress.attempts > 0 && state.used.retries < self.bounds.retries;
             if next || again {

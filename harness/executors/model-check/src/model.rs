@@ -67,7 +67,8 @@ impl ClusterModel {
 pub(crate) fn disagreement(state: &ModelState) -> Option<(NodeId, NodeId, u64)> {
     let mut seen: BTreeMap<u64, (NodeId, u64)> = BTreeMap::new();
     for (node, at) in state.nodes.iter().enumerate() {
-        let (node, status) = (NodeId(node as u16), at.status);
+        let node = NodeId(node as u16);
+        let status = at.status;
         let (other, digest) = *seen.entry(status.commit_index).or_insert((node, status.digest));
         // Leaderless nodes have no common log, and say so by an index of zero.
         if status.commit_index > 0 && digest != status.digest {
@@ -110,7 +111,8 @@ impl Model for ClusterModel {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let (guarantee, facts) = (self.cluster.checker.small.promise, self.cluster.machines.facts());
+        let guarantee = self.cluster.checker.small.promise;
+        let facts = self.cluster.machines.facts();
         let mut properties = vec![
             Property::always(guarantee, |model: &Self, state: &ModelState| {
                 model.holds(model.cluster.checker.small.promise, state.history.is_valid, state)

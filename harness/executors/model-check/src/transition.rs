@@ -72,7 +72,8 @@ impl ModelTransition<'_> {
     }
 
     fn send(&mut self, envelope: Envelope) {
-        let (from, to) = (envelope.from, envelope.to);
+        let from = envelope.from;
+        let to = envelope.to;
         if usize::from(to.0) >= self.state.nodes.len() || to == from {
             return;
         }
@@ -98,7 +99,8 @@ impl ModelTransition<'_> {
             // clock does not go back while it runs.
             now.wall -= Duration::from_nanos((self.cluster.bounds.crashes - self.state.used.crashes).into());
         }
-        let (history, before) = (self.state.history.clone(), self.state.nodes[usize::from(node.0)].status);
+        let history = self.state.history.clone();
+        let before = self.state.nodes[usize::from(node.0)].status;
         let op_of =
             |id: RequestId| history.op((id.0 >> 16) as u8, (id.0 >> 8) as u8).cloned().unwrap_or_else(placeholder_op);
         let slot = &mut self.state.nodes[usize::from(node.0)];
@@ -109,7 +111,8 @@ impl ModelTransition<'_> {
             self.refused = true;
             return false;
         };
-        let (was, is) = (before, after.status);
+        let was = before;
+        let is = after.status;
         *slot = after;
         if is.role.leads() && *self.state.led.entry(is.term).or_insert(node) != node {
             self.state.led_twice.get_or_insert(is.term);
@@ -202,7 +205,8 @@ impl ModelTransition<'_> {
     pub(crate) fn request(&mut self, client: u8, node: NodeId) {
         let Some(op) = self.cluster.operation(client, &self.state) else { return };
         let progress = &mut self.state.clients[usize::from(client)];
-        let (index, attempt) = (progress.ended, progress.attempts);
+        let index = progress.ended;
+        let attempt = progress.attempts;
         progress.attempts += 1;
         if attempt == 0 {
             let mut history = (*self.state.history).clone();
@@ -229,7 +233,9 @@ impl ModelTransition<'_> {
 
     /// Delivers a response. Responses to earlier operations are ignored.
     pub(crate) fn receive(&mut self, id: RequestId, node: NodeId, reply: Reply) {
-        let (client, index, attempt) = ((id.0 >> 16) as u8, (id.0 >> 8) as u8, id.0 as u8);
+        let client = (id.0 >> 16) as u8;
+        let index = (id.0 >> 8) as u8;
+        let attempt = id.0 as u8;
         let Some(progress) = self.state.clients.get_mut(usize::from(client)) else { return };
         if progress.ended != index || progress.attempts <= attempt {
             return;

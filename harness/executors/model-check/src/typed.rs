@@ -98,7 +98,8 @@ impl<P: ModelCheckable> ModelNodes for TypedModelNodes<P> {
             state.log
         });
         let machine = P::new(&self.config, me);
-        let (timers, unsynced) = (Vec::new(), Vec::new());
+        let timers = Vec::new();
+        let unsynced = Vec::new();
         NodeState { machine, timers, log, unsynced, written: 0, sync_requested: 0, durable: 0 }.erase(ZERO_READING)
     }
 

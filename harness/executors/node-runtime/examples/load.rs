@@ -45,7 +45,8 @@ fn node(arguments: &[String]) -> ExitCode {
     let addresses =
         |text: &str| text.split(',').filter_map(|address| address.parse().ok()).collect::<Vec<SocketAddr>>();
     let id: u16 = id.parse().unwrap_or(0);
-    let (peers, http) = (addresses(peers), addresses(http));
+    let peers = addresses(peers);
+    let http = addresses(http);
     let nodes = peers.len() as u16;
     let majority = nodes / 2 + 1;
     let machine = match mode.as_str() {

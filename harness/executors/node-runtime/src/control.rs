@@ -180,8 +180,10 @@ mod tests {
     #[tokio::test]
     async fn a_frame_larger_than_the_socket_buffer_arrives_whole() {
         let (ours, theirs) = UnixStream::pair().unwrap();
-        let ((_unused, mut writer), (reading, _writer)) = (split(ours).unwrap(), split(theirs).unwrap());
-        let (text, mut frames) = ("x".repeat(2 << 20), reader(reading));
+        let (_unused, mut writer) = split(ours).unwrap();
+        let (reading, _writer) = split(theirs).unwrap();
+        let text = "x".repeat(2 << 20);
+        let mut frames = reader(reading);
         let frame = encode(&text).unwrap();
         let both = async { tokio::join!(writer.write_all(&frame), frames.next::<String>()) };
         let (written, read) = tokio::time::timeout(Duration::from_secs(60), both).await.unwrap();

@@ -217,7 +217,8 @@ impl Driver {
             DriverCommand::Tamper { order, tamper, seed } => {
                 let tampering = &mut self.out.tampering;
                 tampering.set(tamper, seed);
-                let (forged, stalled) = (tampering.forged, tampering.stalled);
+                let forged = tampering.forged;
+                let stalled = tampering.stalled;
                 self.out.report(RuntimeMessage::Tampered { order, forged, stalled });
             }
             DriverCommand::Shutdown => self.shutdown = true,

@@ -194,8 +194,8 @@ async fn run(
     let term = Arc::new(AtomicU64::new(0));
     let nodes = settings.peers.len();
     let cluster = transport::cluster_id(settings.cluster.as_deref(), &settings.peers);
-    let (peer_addresses, http_addresses) =
-        (Arc::new(AddressTable::new(&settings.peers)), Arc::new(AddressTable::new(&settings.http_peers)));
+    let peer_addresses = Arc::new(AddressTable::new(&settings.peers));
+    let http_addresses = Arc::new(AddressTable::new(&settings.http_peers));
     let address_tables = (Arc::clone(&peer_addresses), Arc::clone(&http_addresses));
     let reports = control.map(|stream| start_control(stream, commands_in.clone(), address_tables)).transpose()?;
     tasks::spawn(transport::accept(settings.id, cluster, nodes, peers, received_in));

@@ -29,7 +29,8 @@ fn main() {
         return;
     }
     let directory = PathBuf::from(variable("OUT_DIR"));
-    let (archive, linked) = (directory.join("libshim.a"), directory.join("shim"));
+    let archive = directory.join("libshim.a");
+    let linked = directory.join("shim");
     // The user's flags must not apply: the entry code saves only the registers of baseline x86-64.
     run(Command::new(variable("RUSTC"))
         .args(["src/lib.rs", "--crate-name=shim", "--crate-type=staticlib", "--edition=2024", "--cfg=shim"])

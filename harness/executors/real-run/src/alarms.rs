@@ -33,7 +33,8 @@ impl Alarms {
         let shared = Arc::new((Mutex::default(), Condvar::new()));
         let alarms = Alarms(shared.clone());
         std::thread::spawn(move || {
-            let (mut queue, changed) = (lock(&shared.0), &shared.1);
+            let mut queue = lock(&shared.0);
+            let changed = &shared.1;
             while !queue.is_closed {
                 let now = Instant::now();
                 while let Some(due) = queue.pending.first_entry().filter(|first| first.key().0 <= now) {

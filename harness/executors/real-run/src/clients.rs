@@ -120,7 +120,8 @@ impl Clients {
     /// Records the generator's failure, if it has failed.
     pub(crate) fn record_generator_failure(&self, generator: &SharedGenerator) {
         if let Some(reason) = generator.lock().failure() {
-            let (node, value) = (self.cluster.client_hosts.names[0].clone(), reason.as_str().into());
+            let node = self.cluster.client_hosts.names[0].clone();
+            let value = reason.as_str().into();
             self.recorder.record(EventKind::Fact(Fact { node, what: GENERATOR_FAILED.into(), value }));
         }
     }

@@ -94,7 +94,8 @@ mod tests {
     #[test]
     fn a_damaged_query_is_answered_or_dropped() {
         const QUERY: &[u8] = b"\x12\x34\x01\x20\0\x01\0\0\0\0\0\x01\x03Db1\0\0\x01\0\x01\0\0\x29\x04\xd0\0\0\0\0\0\0";
-        let (mut resolvers, host) = (Resolvers::new(Duration::from_secs(5)), Host::from("n1"));
+        let mut resolvers = Resolvers::new(Duration::from_secs(5));
+        let host = Host::from("n1");
         resolvers.set_address(&"db1".into(), Ipv4Addr::new(10, 86, 0, 2));
         assert!(respond(&mut resolvers, &host, QUERY).unwrap().ends_with(&[0, 0, 0, 5, 0, 4, 10, 86, 0, 2]));
         for at in 0..QUERY.len() {

@@ -22,7 +22,8 @@ pub(crate) async fn run_final_checks(cluster: &Arc<Cluster>) {
                 StepStatus::Failed | StepStatus::Unmatched => (Some(false), result.description),
                 StepStatus::NoReply | StepStatus::NotStarted => (None, result.description),
             };
-            let (node, name) = (cluster.node_names[node].clone(), check.name.clone());
+            let node = cluster.node_names[node].clone();
+            let name = check.name.clone();
             let result = FinalCheckResult { node, name, compares: check.compares, succeeded, output: output.into() };
             cluster.recorder.record(EventKind::Fact(result.to_fact()));
         }

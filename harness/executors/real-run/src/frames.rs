@@ -106,7 +106,8 @@ mod tests {
     #[tokio::test]
     async fn frames_larger_than_the_socket_buffer_arrive_in_order_before_the_end() {
         let (ours, theirs) = UnixStream::pair().unwrap();
-        let ((sender, unused), (_sender, mut receiver)) = (open(ours).unwrap(), open(theirs).unwrap());
+        let (sender, unused) = open(ours).unwrap();
+        let (_sender, mut receiver) = open(theirs).unwrap();
         let frames = [vec![1; 2 << 20], vec![], vec![2; 3], vec![3; 1 << 20]];
         frames.iter().for_each(|frame| sender.send(frame.clone()));
         drop((sender, unused));

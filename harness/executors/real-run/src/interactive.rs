@@ -70,7 +70,8 @@ impl ControlHandler {
                     break;
                 }
                 ControlRequest::Status(reply) => {
-                    let (handler, load) = (handler.clone(), load.as_ref().map(|load| load.rate));
+                    let handler = handler.clone();
+                    let load = load.as_ref().map(|load| load.rate);
                     tasks::blocking(move || reply.send(handler.status(load)));
                 }
                 ControlRequest::Availability(reply) => {
@@ -87,8 +88,8 @@ impl ControlHandler {
                 }
                 ControlRequest::Invoke { op, session_name, client, node, reply } => {
                     let new = || Arc::new(tokio::sync::Mutex::new(handler.clients.sessions().open(0, 0)));
-                    let (session, handler) =
-                        (sessions.entry(session_name).or_insert_with(new).clone(), handler.clone());
+                    let session = sessions.entry(session_name).or_insert_with(new).clone();
+                    let handler = handler.clone();
                     tasks::spawn(async move {
                         let mut session = session.lock().await;
                         session.client = client;
@@ -134,7 +135,8 @@ impl ControlHandler {
                     let _ = reply.send(());
                 }
                 ControlRequest::Execute { host, command, reply } => {
-                    let (handler, folder) = (handler.clone(), plan.directory.join("by-hand"));
+                    let handler = handler.clone();
+                    let folder = plan.directory.join("by-hand");
                     tasks::blocking(move || {
                         let done = handler.execute(&host, command, &folder, &|| reply.is_closed());
                         reply.send(done)

@@ -47,7 +47,8 @@ impl MainPhase {
                 Some((_, session)) => *session,
                 None => clients.sessions().slot(slot),
             };
-            let (clients, generator) = (clients.clone(), generator.clone());
+            let clients = clients.clone();
+            let generator = generator.clone();
             let run = run_slot(clients, generator, slot, session, None, self.began, self.halt.subscribe());
             self.tasks.spawn(tasks::boxed(async move { Some((slot, run.await)) }));
         }

@@ -10,7 +10,8 @@ use tokio::sync::watch;
 /// The message and location of the latest panic in this process. Panics are still printed.
 static LATEST: LazyLock<watch::Sender<String>> = LazyLock::new(|| {
     let latest = watch::Sender::new(String::new());
-    let (sender, print) = (latest.clone(), std::panic::take_hook());
+    let sender = latest.clone();
+    let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         print(panic);
         sender.send_replace(panic.to_string().replace('\n', " "));

@@ -186,7 +186,8 @@ impl Driver<'_> {
         match unless_stopped(stop, wait_until_serving(clients, &nodes, cluster.timeouts.ready, Any)).await {
             None => return Ok(Milestone::Interrupted),
             Some(false) => {
-                let (last, log) = (clients.last_error(), cluster.client_hosts.log(0));
+                let last = clients.last_error();
+                let log = cluster.client_hosts.log(0);
                 return Err(RunError::NeverServed {
                     within: cluster.timeouts.ready,
                     last,
@@ -290,7 +291,9 @@ impl Driver<'_> {
             }
             Task::ReadBack => {
                 let reads = async {
-                    let (clients, generator, config) = (&self.clients, &self.generator, &self.plan.config);
+                    let clients = &self.clients;
+                    let generator = &self.generator;
+                    let config = &self.plan.config;
                     let late = wait_for_redelivery(self.plan, &self.cluster, is_simulated(self.backend)).await;
                     let late = late.max(Instant::now() + self.plan.expiry.unwrap_or_default());
                     let is_current = read_back(&self.lifecycle, self.began, late, clients, generator, config).await;

@@ -13,7 +13,8 @@ use crate::{ProcessPlan, RunError, RunPlan, Target};
 /// # Errors
 /// If a node's commands fail or do not end in time. A run of the scenario then shows the reason.
 pub fn prepare_nodes(plan: &RunPlan, backend: &dyn Backend, target: &dyn Target) -> Result<(), RunError> {
-    let (site, nodes) = (deploy(plan, backend)?, &plan.config.nodes);
+    let site = deploy(plan, backend)?;
+    let nodes = &plan.config.nodes;
     let mut addresses = Vec::new();
     for name in nodes.iter().chain(&plan.config.clients) {
         addresses.push(site.address(name).ok_or_else(|| RunError::Harness(format!("host {name} has no address")))?);

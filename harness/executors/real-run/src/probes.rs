@@ -48,7 +48,8 @@ pub(crate) async fn wait_until_serving(
     let deadline = began + within;
     let has_writer = Arc::new(AtomicBool::new(false));
     for node in nodes.iter().copied() {
-        let (clients, has_writer) = (clients.clone(), has_writer.clone());
+        let clients = clients.clone();
+        let has_writer = has_writer.clone();
         let mut session = clients.sessions().open(node, node);
         probes.spawn(async move {
             loop {

@@ -75,7 +75,8 @@ pub(crate) async fn read_after_round(
     generator: &SharedGenerator,
     config: &RunConfig,
 ) -> bool {
-    let (nodes, reads) = (config.serving_nodes, generator.lock().round_reads());
+    let nodes = config.serving_nodes;
+    let reads = generator.lock().round_reads();
     let perform = |reads| perform_all(lifecycle.read_back(reads, origin.elapsed()), origin, clients, generator, nodes);
     let (is_served, _) = perform_when_served(reads, config.recovery, perform).await;
     is_served
@@ -88,7 +89,8 @@ async fn perform_when_served<F: Future<Output = Batch>>(
     limit: Duration,
     perform: impl Fn(Vec<FinalOp>) -> F,
 ) -> (bool, Duration) {
-    let (began, mut batch) = (Instant::now(), perform(operations).await);
+    let began = Instant::now();
+    let mut batch = perform(operations).await;
     let mut waited = Duration::ZERO;
     while !batch.refused.is_empty() && (batch.has_success || began.elapsed() < limit) {
         let was_serving = batch.has_success;
@@ -117,7 +119,8 @@ async fn perform_all(
     generator: &SharedGenerator,
     nodes: usize,
 ) -> Batch {
-    let (mut running, mut batch) = (JoinSet::new(), Batch::default());
+    let mut running = JoinSet::new();
+    let mut batch = Batch::default();
     loop {
         while let Some((index, operation)) = queue.start_next(origin.elapsed()) {
             let read = read(clients.clone(), generator.clone(), index, operation.clone(), nodes);
@@ -146,7 +149,8 @@ async fn read(
 ) -> (Outcome, bool) {
     let mut session = clients.sessions().open(index, first.node);
     let mut read = FinalRead::new(first.node, nodes);
-    let (mut op, mut has_success) = (first.op, false);
+    let mut op = first.op;
+    let mut has_success = false;
     loop {
         let completion = clients.perform(&mut session, op.clone()).await;
         clients.working.lock().record_final(&completion);

@@ -85,8 +85,10 @@ impl Recorder {
     ) -> io::Result<Self> {
         let (sender, receiver) = channel();
         let (seen, stop) = watch::channel(false);
-        let (broken, queued) = (watch::Sender::new(false), Arc::new(AtomicUsize::new(0)));
-        let (failed, waiting) = (broken.clone(), queued.clone());
+        let broken = watch::Sender::new(false);
+        let queued = Arc::new(AtomicUsize::new(0));
+        let failed = broken.clone();
+        let waiting = queued.clone();
         let writer = std::thread::Builder::new().name("recorder".into()).spawn(move || {
             let result = write_all(receiver, file, online_checker, &seen, &waiting);
             if result.is_err() {

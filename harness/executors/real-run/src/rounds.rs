@@ -57,7 +57,8 @@ impl Driver<'_> {
     }
 
     fn record_last_round(&self, reason: &str) {
-        let (node, what) = ("controller".into(), LAST_ROUND_FACT.into());
+        let node = "controller".into();
+        let what = LAST_ROUND_FACT.into();
         self.cluster.recorder.record(EventKind::Fact(Fact { node, what, value: reason.into() }));
     }
 

@@ -113,7 +113,8 @@ impl SchedulerHandle {
     }
 
     fn alarm(&self, at: u64, timer: FaultTimer) -> (std::time::Instant, Action) {
-        let (wakeups, urgent) = (self.wakeups.clone(), self.queue_of(timer).cloned());
+        let wakeups = self.wakeups.clone();
+        let urgent = self.queue_of(timer).cloned();
         let action = move || {
             if let Some(urgent) = urgent {
                 urgent.expired.lock().push_back(timer);

@@ -46,11 +46,13 @@ fn batch_path(history: &Path) -> PathBuf {
 impl Spool {
     /// Creates the history, which must not exist.
     pub(crate) fn create(path: &Path) -> io::Result<Spool> {
-        let (history, batch_path) = (File::create_new(path)?, batch_path(path));
+        let history = File::create_new(path)?;
+        let batch_path = batch_path(path);
         let file = File::create_new(&batch_path)?;
         // A hole could not be filled on a full disk, which would raise SIGBUS.
         file.write_all_at(&[0; size_of::<Batch>()], 0)?;
-        let (size, protection) = (size_of::<Batch>(), libc::PROT_READ | libc::PROT_WRITE);
+        let size = size_of::<Batch>();
+        let protection = libc::PROT_READ | libc::PROT_WRITE;
         // SAFETY: the kernel chooses an unused address.
         let address =
             unsafe { libc::mmap(std::ptr::null_mut(), size, protection, libc::MAP_SHARED, file.as_raw_fd(), 0) };
@@ -149,10 +151,12 @@ mod tests {
             let kind = if number % 9 == 8 { EventKind::Phase { phase: Phase::Main } } else { EventKind::Fact(fact) };
             Event { time: Time::from(std::time::Duration::from_secs(number as u64)), kind }
         };
-        let (folder, mut recovered) = (tempfile::tempdir().unwrap(), 0);
+        let folder = tempfile::tempdir().unwrap();
+        let mut recovered = 0;
         for (count, finishes) in (0..60).flat_map(|count| [(count, false), (count, true)]) {
             let path = folder.path().join(format!("{count}-{finishes}.jsonl"));
-            let (mut spool, mut expected) = (Spool::create(&path).unwrap(), Vec::new());
+            let mut spool = Spool::create(&path).unwrap();
+            let mut expected = Vec::new();
             for event in (0..count).map(event) {
                 spool.write(&event).unwrap();
                 jsonl::write(&event, &mut expected).unwrap();

@@ -3,7 +3,9 @@
 
 /// The arguments of a command line. The line ends at its first unquoted shell operator, which is returned if more follows.
 pub fn split(line: &str) -> Result<(Vec<String>, Option<char>), String> {
-    let (mut words, mut word, mut cut) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut cut = None;
     // The character that closes the open quote. `$(…)` and backticks group like quotes, but stay in the word.
     let mut closing = None;
     let mut chars = line.chars();

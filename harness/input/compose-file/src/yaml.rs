@@ -81,7 +81,8 @@ pub fn parse(name: &str, text: &str) -> Result<Vec<Node>> {
     let invalid = |error: duress_yaml::Error| {
         format!("{}: invalid YAML: {}", locate(error.span), shorten(&error.to_string(), 300))
     };
-    let (mut reader, mut documents) = (Reader::new(text, Dialect::Compose, LIMITS), Vec::new());
+    let mut reader = Reader::new(text, Dialect::Compose, LIMITS);
+    let mut documents = Vec::new();
     while let Some(mut document) = reader.document(&locate).map_err(invalid)? {
         prepare(&mut document)?;
         documents.push(document);

@@ -56,7 +56,8 @@ pub fn other_readings(
     empty_is_nil: bool,
 ) -> Vec<OtherReading> {
     let Imported { format, operations, .. } = history;
-    let (mut all, mut base) = (Vec::new(), options.clone());
+    let mut all = Vec::new();
+    let mut base = options.clone();
     let is_open = options.columns.arguments(Directive::Nil).next().is_none();
     let mut spellings = if is_open { nil_spellings::suspects(*format, operations) } else { Vec::new() };
     spellings.retain(|spelling| !(empty_is_nil && spelling == "\"\""));

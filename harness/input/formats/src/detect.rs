@@ -94,7 +94,8 @@ fn is_record(names: &[&str]) -> bool {
 /// The names of the fields of the object that a text begins with.
 fn names(text: &[u8]) -> Vec<&str> {
     let mut names = Vec::new();
-    let (mut depth, mut at) = (0, 0);
+    let mut depth = 0;
+    let mut at = 0;
     while let Some(byte) = text.get(at) {
         at += 1;
         match byte {

@@ -30,7 +30,8 @@ pub(crate) fn unify(operations: &mut [Operation]) {
 /// The keyword keys that also occur as strings. O(n).
 pub(crate) fn ambiguous_keys(operations: &[Operation]) -> HashSet<SmolStr> {
     let all = || operations.iter().flat_map(|o| [o.op.key.as_ref(), Some(&o.op.value), o.result.as_ref()]).flatten();
-    let (mut names, mut texts) = (HashSet::new(), HashSet::new());
+    let mut names = HashSet::new();
+    let mut texts = HashSet::new();
     all().for_each(|value| collect_names(value, &mut names));
     if !names.is_empty() {
         all().for_each(|value| collect_texts(value, &names, &mut texts));

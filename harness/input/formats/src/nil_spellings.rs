@@ -60,7 +60,8 @@ fn is_read_step(step: &[Value]) -> bool {
 
 /// The values that an operation writes, and those that it reads or expects.
 fn accesses(operation: &Operation, access: &mut dyn FnMut(&Value, bool)) {
-    let (argument, result) = (&operation.op.value, operation.result.as_ref());
+    let argument = &operation.op.value;
+    let result = operation.result.as_ref();
     match (&operation.op.f, argument.as_sequence()) {
         (Function::Txn, _) => {
             let steps = result.unwrap_or(argument).as_sequence().unwrap_or_default();
@@ -85,7 +86,8 @@ fn unwritten<'o>(
     operations: impl Iterator<Item = &'o Operation>,
     is_candidate: impl Fn(&Value) -> bool,
 ) -> BTreeSet<Value> {
-    let (mut read, mut written) = (BTreeSet::new(), BTreeSet::new());
+    let mut read = BTreeSet::new();
+    let mut written = BTreeSet::new();
     for operation in operations {
         accesses(operation, &mut |value, is_read| {
             if is_candidate(value) {

@@ -82,7 +82,9 @@ fn iso_8601(text: &str) -> Option<ParsedTimestamp> {
         return None;
     }
     let at = |from: usize, to: usize, max: i64| field(text.get(from..to)?, max);
-    let (year, month, day) = (at(0, 4, 9999)?, at(5, 7, 12)?, at(8, 10, 31)?);
+    let year = at(0, 4, 9999)?;
+    let month = at(5, 7, 12)?;
+    let day = at(8, 10, 31)?;
     let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
     let lengths = [31, 28 + i64::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
     let earlier_months = usize::try_from(month - 1).ok()?;
@@ -114,7 +116,8 @@ fn iso_8601(text: &str) -> Option<ParsedTimestamp> {
 
 impl fmt::Display for ParsedTimestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sign, size) = (if self.scaled() < 0 { "-" } else { "" }, self.scaled().abs());
+        let sign = if self.scaled() < 0 { "-" } else { "" };
+        let size = self.scaled().abs();
         let text = format!("{sign}{}.{:018}", size / ONE, size % ONE);
         f.write_str(text.trim_end_matches('0').trim_end_matches('.'))
     }

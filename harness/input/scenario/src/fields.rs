@@ -94,7 +94,8 @@ impl<'a> Field<'a> {
 
     /// A duration within bounds.
     pub(crate) fn duration(&self, bounds: RangeInclusive<Duration>) -> Result<Duration, Problem> {
-        let (low, high) = (duration::format(*bounds.start()), duration::format(*bounds.end()));
+        let low = duration::format(*bounds.start());
+        let high = duration::format(*bounds.end());
         let expected = format!("a duration from {low} to {high}");
         let text = self.with_unit(&expected)?;
         match duration::parse(text) {

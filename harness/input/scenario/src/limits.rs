@@ -171,7 +171,8 @@ impl Limits {
 fn read_heal(field: &Field<'_>, target: &Target, plugins: &PluginCatalog<'_>) -> Result<Heal, Problem> {
     let heal = field.choice(Heal::ALL)?;
     if heal == Heal::Quorum && target.quorum().is_none() {
-        let (kind, nodes) = (target.kind(), target.nodes());
+        let kind = target.kind();
+        let nodes = target.nodes();
         let message = format!(
             "{}: this {kind} target of {nodes} nodes does not guarantee availability with nodes down",
             field.path

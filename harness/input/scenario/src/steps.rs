@@ -104,7 +104,8 @@ impl StepContext<'_> {
         };
         let op = Op::on(function, key.text("a key")?, argument);
         let mut host = |key| fields.get(key).map(|field| field.text("a host name").map(Host::from)).transpose();
-        let (node, client_host) = (host("node")?, host("client_host")?);
+        let node = host("node")?;
+        let client_host = host("client_host")?;
         route(self.target, self.clients, client_host.as_ref(), node.as_ref()).map_err(|why| key.problem(why))?;
         let facts = self.target.facts();
         let is_served = if name == "delete" { facts.serves(name) } else { facts.open || facts.serves(op.name()) };
@@ -115,7 +116,8 @@ impl StepContext<'_> {
             return Err(key.problem(format!("`{name}` steps cannot be checked together with several workloads")));
         }
         // Operations are routed to checkers by function name.
-        let (kind, functions) = (self.workload.kind(), self.workload.plugin.functions(&self.workload.options));
+        let kind = self.workload.kind();
+        let functions = self.workload.plugin.functions(&self.workload.options);
         if kind != "register" && functions.iter().any(|name| ["read", "write", "cas"].contains(name)) {
             let problem = key.problem(format!("`{name}` steps cannot be checked together with the {kind} workload"));
             return Err(problem.suggest("use `workload: register`"));

@@ -92,7 +92,8 @@ impl Workload {
     /// Sets the concurrency, clamped to its bounds. Several workloads keep their proportions, rounded down. Rates are
     /// unchanged.
     pub fn set_concurrency(&mut self, count: u16) {
-        let (count, total) = (u64::from(count), u64::from(self.concurrency().max(1)));
+        let count = u64::from(count);
+        let total = u64::from(self.concurrency().max(1));
         self.update_each(|part| part.set_clamped(CONCURRENCY, count * part.options.integer(CONCURRENCY) / total));
     }
 
@@ -114,7 +115,8 @@ impl Workload {
     /// Sets the rate, clamped to its bounds, if the workload has one. Several workloads keep their proportions, or get
     /// equal shares if one was unlimited.
     pub fn set_rate(&mut self, rate: Option<f64>) {
-        let (total, equal_share) = (self.rate(), 1.0 / self.rates().count() as f64);
+        let total = self.rate();
+        let equal_share = 1.0 / self.rates().count() as f64;
         self.update_each(|part| {
             let kind = part.options.iter().find(|(option, _)| option.name == RATE).map(|(option, _)| option.kind);
             if let Some(OptionKind::Number { least: min, most: max }) = kind {
@@ -307,7 +309,8 @@ impl Workload {
     fn combine(mut self, other: Workload, field: &Field<'_>) -> Result<Workload, Problem> {
         let added = other.scope();
         for earlier in self.scopes() {
-            let (first, second) = (&earlier.workload, &added.workload);
+            let first = &earlier.workload;
+            let second = &added.workload;
             if first == second {
                 return Err(field.problem(format!("{}: {second} is listed twice", field.path)));
             }

@@ -238,9 +238,11 @@ pub(crate) fn url_passwords(line: &str) -> Vec<CredentialMatch> {
 /// The values in `name=value`, `name: value` and `"name": "value"`.
 fn assignments(line: &str, syntax: Syntax) -> Vec<CredentialMatch> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
-    let (mut found, mut done) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut done = 0;
     // Quotes are counted up to `counted`, to know whether a name is inside a string literal.
-    let (mut quotes, mut counted) = (0, 0);
+    let mut quotes = 0;
+    let mut counted = 0;
     for (at, separator) in line.match_indices(['=', ':']) {
         if at < done {
             continue;

@@ -130,7 +130,8 @@ fn small_folder(folder: &Path) -> Option<Vec<PathBuf>> {
 pub fn references(text: &str, here: &Path) -> Vec<(Range<usize>, PathBuf)> {
     /// How many separators a path may contain, such as the spaces of `my server.conf`.
     const MAX_SEPARATORS: usize = 8;
-    let (mut found, mut done) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut done = 0;
     for (start, _) in text.match_indices(['/', '{']) {
         let is_relative = text[start..].starts_with("{here}/");
         let starts_word = text[..start].chars().next_back().is_none_or(|c| is_separator(c) && c != '}');

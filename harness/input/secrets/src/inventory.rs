@@ -26,7 +26,8 @@ pub(crate) struct Inventory {
 impl Inventory {
     /// Searches a scenario, the files that it names, and the texts of `further` files.
     pub(crate) fn new(mut scenario: Value, further: &[(&Path, &str)]) -> Inventory {
-        let (mut texts, mut credentials) = (Vec::new(), Vec::new());
+        let mut texts = Vec::new();
+        let mut credentials = Vec::new();
         secrets::visit(&mut scenario, &mut |text, found| {
             credentials.extend(found.into_iter().map(|found| (texts.len(), found)));
             texts.push(text.clone());

@@ -212,7 +212,10 @@ impl Mask {
 
     /// Masks the strings in complete lines of JSON. Everything else is copied byte for byte.
     pub fn json(&self, json: &str) -> (String, usize) {
-        let (mut edits, mut count, mut field, mut at) = (Vec::new(), 0, "", 0);
+        let mut edits = Vec::new();
+        let mut count = 0;
+        let mut field = "";
+        let mut at = 0;
         while let Some(start) = json[at..].find('"').map(|offset| at + offset) {
             let Some(end) = literal_end(json, start) else {
                 // The last line of a killed run may end inside a string.
@@ -248,7 +251,9 @@ impl Mask {
         if !self.by_position {
             return (html.into(), 0);
         }
-        let (mut result, mut count, mut rest) = (String::new(), 0, html);
+        let mut result = String::new();
+        let mut count = 0;
+        let mut rest = html;
         while !rest.is_empty() {
             let tag_length = if rest.starts_with('<') { rest.find('>').map_or(0, |at| at + 1) } else { 0 };
             let (tag, after) = rest.split_at(tag_length);

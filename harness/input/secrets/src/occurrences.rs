@@ -169,7 +169,8 @@ impl Finder {
         let mut found = Vec::new();
         for mark in [CUT_MARK, DOTS] {
             for at in memchr::memmem::find_iter(text, mark) {
-                let (before, after) = (&text[..at], &text[at + mark.len()..]);
+                let before = &text[..at];
+                let after = &text[at + mark.len()..];
                 // Test runners print long rows of dots.
                 if before.ends_with(b".") && after.starts_with(b".") {
                     continue;

@@ -28,7 +28,9 @@ pub fn token(variable: &str) -> String {
 /// Applies `edits` to `text`, and counts them. Of overlapping edits, the earliest and then the longest wins.
 pub fn splice(text: &str, mut edits: Vec<(Range<usize>, String)>) -> (String, usize) {
     edits.sort_by_key(|(range, _)| (range.start, std::cmp::Reverse(range.end)));
-    let (mut result, mut done, mut count) = (String::with_capacity(text.len()), 0, 0);
+    let mut result = String::with_capacity(text.len());
+    let mut done = 0;
+    let mut count = 0;
     for (range, replacement) in edits {
         if range.start >= done {
             result.extend([&text[done..range.start], &replacement]);

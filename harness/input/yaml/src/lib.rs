@@ -50,7 +50,8 @@ pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> serde_yaml::Result<T> {
 
 /// Checks that `serde_yaml` can read `text` within the limits.
 fn check(text: &str) -> Result<(), Error> {
-    let (mut anchors, mut has_redefinition) = (HashSet::new(), false);
+    let mut anchors = HashSet::new();
+    let mut has_redefinition = false;
     for event in meter::events(text, Dialect::Compose, Limits::DEFAULT) {
         let event = event?;
         if event.kind == EventKind::DocumentStart {

@@ -50,7 +50,8 @@ struct Meter {
 
 impl Meter {
     fn count(&mut self, event: &Event) -> Result<(), ErrorKind> {
-        let (before, tag_bytes) = (self.total, event.tag.as_ref().map_or(0, String::len));
+        let before = self.total;
+        let tag_bytes = event.tag.as_ref().map_or(0, String::len);
         match &event.kind {
             EventKind::DocumentStart | EventKind::DocumentEnd => self.anchors.clear(),
             EventKind::Scalar { text, .. } => {

@@ -47,9 +47,11 @@ impl<'a> Reader<'a> {
 
     fn collect(&mut self) -> Result<Document, Error> {
         let mut document = Document { dialect: self.dialect, events: Vec::new(), aliases: HashMap::new() };
-        let (mut anchors, is_strict) = (HashMap::new(), self.dialect == Dialect::Scenario);
+        let mut anchors = HashMap::new();
+        let is_strict = self.dialect == Dialect::Scenario;
         for event in &mut self.events {
-            let (event, index) = (event?, document.events.len());
+            let event = event?;
+            let index = document.events.len();
             match &event.kind {
                 EventKind::DocumentStart => continue,
                 EventKind::DocumentEnd => break,
@@ -108,7 +110,9 @@ impl Document {
     }
 
     fn entries<L: Clone>(&self, next: &mut usize, locate: &dyn Fn(Span) -> L) -> Result<Vec<Entry<L>>, Error> {
-        let (mut own, mut merged, mut lines) = (Vec::new(), Vec::new(), HashMap::new());
+        let mut own = Vec::new();
+        let mut merged = Vec::new();
+        let mut lines = HashMap::new();
         while !self.ends(next) {
             let span = self.events[*next].span;
             let fail = |kind| Err(Error::new(span, kind));

@@ -48,7 +48,8 @@ fn documents_at_a_limit_are_accepted() {
 
 #[test]
 fn documents_beyond_a_limit_are_refused_with_a_line() {
-    let (deep, large) = ("nested deeper than 64", "more than 100 values or 1 MiB");
+    let deep = "nested deeper than 64";
+    let large = "more than 100 values or 1 MiB";
     for (text, expected) in [
         (nested(MAX_DEPTH + 1, "1"), deep),
         (nested(200_000, ""), deep),

@@ -56,7 +56,8 @@ pub fn caveat(engine: &Engine, checked: &RunResults, directory: &RunDir, scenari
 /// The `model` arguments for a small cluster with this scenario's workload and settings. `None` if the model checker
 /// does not support the scenario. The cluster shrinks only as far as it keeps its caveat.
 fn model_arguments(engine: &Engine, scenario: &Scenario) -> Option<String> {
-    let (target, workload) = (&scenario.target, &scenario.workload);
+    let target = &scenario.target;
+    let workload = &scenario.workload;
     engine.target(target.kind())?.machines().filter(|machines| machines.is_cloneable())?;
     engine.workload(workload.kind())?.model(&workload.options)?;
     let servers = target.facts().serving_nodes();

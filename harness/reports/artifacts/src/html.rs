@@ -67,7 +67,8 @@ pub fn render_report(
         debuggable = scenario.node_names();
         commands.insert(0, ("Replay", format!("{name} replay {} --allow-programs", shell_path(directory.path()))));
     }
-    let (stream, explanation) = (checked.stream(), checked.explanation());
+    let stream = checked.stream();
+    let explanation = checked.explanation();
     let cursor = explanation.map_or(run.end, |explanation| explanation.time);
     let unmet = checked.unmet.iter().map(|one| ("unmet obligation".into(), format!("{}. {}", one.name, one.remedy)));
     let page = HtmlReport {

@@ -18,7 +18,8 @@ use crate::html;
 
 /// The shell command that repeats a hunt's search.
 pub fn rerun_command(hunt: &FinishedHunt) -> String {
-    let (options, is_guided) = (&hunt.request.options, hunt.search == Search::Guided);
+    let options = &hunt.request.options;
+    let is_guided = hunt.search == Search::Guided;
     // The limit on runs shapes a guided search, so it stays as it was.
     let runs = options.seeds.or((!is_guided).then_some(hunt.totals().runs.max(1)));
     let given = [
@@ -75,8 +76,8 @@ pub fn store_pages(engine: &Engine, hunt: &FinishedHunt) {
 /// Writes the report of a finding's stored run, and draws its operations.
 fn finding_in_processes(engine: &Engine, record: &Finding) -> Option<String> {
     let directory = RunDir::open(record.run.as_ref()?).ok()?;
-    let (checked, scenario) =
-        (check::recorded(&directory).ok()??, duress_engine::scenario::stored(engine, &directory).ok()?);
+    let checked = check::recorded(&directory).ok()??;
+    let scenario = duress_engine::scenario::stored(engine, &directory).ok()?;
     html::page(engine, &checked, &directory, &scenario, &record.replay);
     let report = checked.results.reports.iter().find(|report| report.checker == record.property.name())?;
     Some(counterexample_diagrams(report, &checked.run()?))
@@ -109,7 +110,9 @@ fn curves(hunt: &FinishedHunt) -> Vec<Curve> {
 
 /// Describes a hunt for CI reports: one test case per finding, or a single one if there are none.
 pub fn ci_report(hunt: &FinishedHunt) -> CiRun {
-    let (totals, conclusion, first) = (hunt.totals(), hunt.conclusion(), hunt.totals().findings.first());
+    let totals = hunt.totals();
+    let conclusion = hunt.conclusion();
+    let first = hunt.totals().findings.first();
     let check = |record: &Finding| CiCheck {
         name: record.property.to_string(),
         verdict: conclusion.verdict,

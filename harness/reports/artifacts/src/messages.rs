@@ -47,7 +47,8 @@ pub(crate) fn simulate(engine: &Engine, case: &Case, from: Time, to: Time) -> (D
     // Collect slightly beyond the interval, so that messages in flight at its start have a sender and those in flight
     // at its end do not appear lost.
     const MARGIN_NS: u64 = 1_000_000_000;
-    let (early, late) = (Time(from.0.saturating_sub(MARGIN_NS)), Time(to.0.saturating_add(MARGIN_NS)));
+    let early = Time(from.0.saturating_sub(MARGIN_NS));
+    let late = Time(to.0.saturating_add(MARGIN_NS));
     let run = simulator(engine).traced(case, &mut |step| {
         if step.at < early || step.at > late {
             return;

@@ -70,7 +70,8 @@ pub struct Counts {
 impl Counts {
     fn describe(self) -> String {
         let Counts { ok, failed, indeterminate, .. } = self;
-        let (operations, processes) = (count(self.operations, "operation"), count(self.processes, "process"));
+        let operations = count(self.operations, "operation");
+        let processes = count(self.processes, "process");
         let keys = if self.keys > 0 { format!(" on {}", count(self.keys, "key")) } else { String::new() };
         let others =
             if self.others > 0 { format!("; {} skipped", count(self.others, "nemesis event")) } else { String::new() };
@@ -78,7 +79,8 @@ impl Counts {
     }
 
     fn from_history(history: &CompactHistory) -> Counts {
-        let (counts, sample) = (history.counts(), history.sample());
+        let counts = history.counts();
+        let sample = history.sample();
         Counts {
             operations: counts.operations,
             ok: counts.ok,

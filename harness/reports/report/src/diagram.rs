@@ -103,8 +103,10 @@ impl Diagram {
         let points: Vec<_> = self.points.iter().filter(|point| within(point.0)).collect();
         let notes: Vec<_> = self.notes.iter().filter(|note| within(note.0)).collect();
         let scale = Scale::new(&arrows, &points, &notes, to);
-        let (width, height) = (NOTES + COLUMN * self.nodes.len() as f64 + 20.0, scale.end + 30.0);
-        let (width, height) = (px(width), px(height));
+        let width = NOTES + COLUMN * self.nodes.len() as f64 + 20.0;
+        let height = scale.end + 30.0;
+        let width = px(width);
+        let height = px(height);
         // One item per line keeps diffs of stored diagrams readable.
         finish(html! {
             svg xmlns="http://www.w3.org/2000/svg" class="messages" width=(width) height=(height)
@@ -145,7 +147,8 @@ fn tenths(coordinate: f64) -> String {
 }
 
 fn draw_point((time, node, text): &(Time, usize, String), scale: &Scale) -> Markup {
-    let (x, y) = (node_x(*node), scale.at(*time));
+    let x = node_x(*node);
+    let y = scale.at(*time);
     html! {
         g {
             title { (format_args!("{time:.6} {text}")) }
@@ -167,7 +170,8 @@ fn draw_notes(notes: &[&(Time, String)], scale: &Scale) -> Markup {
 }
 
 fn draw_arrow(arrow: &Arrow, scale: &Scale) -> Markup {
-    let (from, y1) = (node_x(arrow.from), scale.at(arrow.sent));
+    let from = node_x(arrow.from);
+    let y1 = scale.at(arrow.sent);
     let half_way = (from + node_x(arrow.to)) / 2.0;
     let (to, y2, class, end) = match arrow.received {
         Some(at) if at <= scale.last => (node_x(arrow.to), scale.at(at), "message", Some("url(#head)")),
@@ -228,7 +232,9 @@ impl Scale {
         }
         points.iter().for_each(|point| *moments.entry(point.0).or_default() += TEXT);
         notes.iter().for_each(|note| *moments.entry(note.0).or_default() += TEXT);
-        let (mut positions, mut y, mut before) = (BTreeMap::new(), TOP, None::<Time>);
+        let mut positions = BTreeMap::new();
+        let mut y = TOP;
+        let mut before = None::<Time>;
         for (at, room) in moments {
             // One line per 10 ms, up to three lines.
             let gap = before.map_or(0.0, |before| (at.0 - before.0) as f64 / 1e7 * TEXT);

@@ -23,7 +23,8 @@ pub fn write(run: &Run<'_>, to: &mut dyn Write) -> io::Result<()> {
     };
     event(name(FAULTS, "faults"))?;
     for operation in run.operations.iter() {
-        let (began, ended) = (operation.invoked_at(), operation.completed_at().unwrap_or(run.end));
+        let began = operation.invoked_at();
+        let ended = operation.completed_at().unwrap_or(run.end);
         event(json!({
             "ph": "X",
             "pid": CLIENTS,

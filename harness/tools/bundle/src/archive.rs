@@ -64,7 +64,10 @@ impl<W: Write + Seek> Writer<W> {
         fill: &dyn Fn(&mut Sink<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
         self.zip.start_file(name, options().unix_permissions(if is_executable { 0o755 } else { 0o644 }))?;
-        let (mut sha256, mut xxh3, mut bytes, mut masked) = (Sha256::new(), Xxh3::new(), 0, 0);
+        let mut sha256 = Sha256::new();
+        let mut xxh3 = Xxh3::new();
+        let mut bytes = 0;
+        let mut masked = 0;
         fill(&mut |piece, count| {
             sha256.update(piece);
             xxh3.update(piece);

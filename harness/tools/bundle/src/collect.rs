@@ -130,7 +130,8 @@ fn machine_finding(engine: &Engine, file: &Path) -> Result<Gathered, Failure> {
     let part = |(name, path): (&str, Option<_>)| {
         Some(Part { name: name.into(), from: PartSource::File(path?, MAX_FILE_BYTES) })
     };
-    let (scenario, parts) = (repro.case.scenario.clone(), files.into_iter().filter_map(part).collect());
+    let scenario = repro.case.scenario.clone();
+    let parts = files.into_iter().filter_map(part).collect();
     Ok(Gathered {
         scenario,
         parts,
@@ -174,7 +175,8 @@ fn process_finding(engine: &Engine, file: &Path, mut header: ReproHeader) -> Res
     let (scenario, checkout) = localize(engine, scenario, &mut project, &project::default_starts(file))?;
     header.project = project;
     let parts = vec![Part { name: "scenario.yaml".into(), from: PartSource::Text(scenario.to_yaml()) }];
-    let (violation, header) = (Some(violation), Some(header));
+    let violation = Some(violation);
+    let header = Some(header);
     Ok(Gathered { scenario, parts, repro: None, violation, header, simulated: false, run: None, checkout })
 }
 

@@ -103,7 +103,8 @@ impl Issue<'_> {
 
     /// The violated property, for readers who do not know its name.
     fn expectation(&self, property: &str) -> String {
-        let (options, name) = (self.scenario.target.options(), self.violation.map_or("", |one| &one.signature));
+        let options = self.scenario.target.options();
+        let name = self.violation.map_or("", |one| &one.signature);
         let violated = || {
             let at = options.groups(INVARIANTS.name).iter().position(|(own, _)| own == name)?;
             rules(options).ok()?.into_iter().nth(at)
@@ -215,7 +216,8 @@ impl Issue<'_> {
         let masked: Value = duress_yaml::from_str(&portable.scenario).unwrap_or_default();
         let project: Value =
             masked["target"]["file"].as_str().and_then(|file| duress_yaml::from_str(file).ok()).unwrap_or_default();
-        let (mut names, mut lines) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut lines = Vec::new();
         for (service, definition) in project["services"].as_mapping().into_iter().flatten() {
             let service = service.as_str().unwrap_or_default();
             let image = definition["image"].as_str();

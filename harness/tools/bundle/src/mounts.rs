@@ -62,7 +62,8 @@ pub(crate) fn show_dependencies(
             continue;
         }
         // The link serves the checks before the run. Programs see a mount instead, which needs a directory above the link.
-        let (link, points) = (root.join(PROJECT_FOLDER).join(relative), root.join(MOUNT_POINTS));
+        let link = root.join(PROJECT_FOLDER).join(relative);
+        let points = root.join(MOUNT_POINTS);
         let linked = fs::create_dir_all(points.join(relative))
             .and_then(|()| create_parents(root, &link))
             .and_then(|()| symlink(&own, &link));
@@ -91,7 +92,9 @@ fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
         fs::create_dir(&target)?;
         for entry in fs::read_dir(source)? {
             let entry = entry?;
-            let (original, copy, kind) = (entry.path(), target.join(entry.file_name()), entry.file_type()?);
+            let original = entry.path();
+            let copy = target.join(entry.file_name());
+            let kind = entry.file_type()?;
             if kind.is_dir() {
                 pending.push((original, copy));
             } else if kind.is_symlink() {

@@ -91,11 +91,13 @@ impl Archive {
 
     /// Compares every file with its checksum in the manifest. Version 0.2 and earlier wrote none.
     fn verify(&mut self) -> Result<(), Failure> {
-        let (mut budget, mut buffer) = (MAX_VERIFIED_BYTES, vec![0; 1 << 16]);
+        let mut budget = MAX_VERIFIED_BYTES;
+        let mut buffer = vec![0; 1 << 16];
         for (name, entry) in self.manifest["files"].as_object().into_iter().flatten() {
             let Some(expected) = entry.get("sha256") else { continue };
             let failed = |reason: &dyn Display| invalid(&self.path, &format!("{name:?}: {reason}"));
-            let (mut file, mut sha256) = (self.zip.by_name(name).map_err(|e| failed(&e))?, Sha256::new());
+            let mut file = self.zip.by_name(name).map_err(|e| failed(&e))?;
+            let mut sha256 = Sha256::new();
             while let length @ 1.. = file.read(&mut buffer).map_err(|e| failed(&e))? {
                 let too_large = || failed(&format!("the files exceed {} GiB", MAX_VERIFIED_BYTES >> 30));
                 budget = budget.checked_sub(length as u64).ok_or_else(too_large)?;

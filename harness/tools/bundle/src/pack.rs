@@ -150,7 +150,8 @@ impl BundleSource {
             simulated_programs: fingerprint.is_some(),
         };
         let attachment = output.file_name().filter(|_| output.as_os_str() != "-").map_or(&*default_name, Path::new);
-        let (command, text) = (issue.command(output), issue.text(attachment));
+        let command = issue.command(output);
+        let text = issue.text(attachment);
         let recipient_command = issue.command(attachment);
         let has_results = parts.iter().any(|part| part.name == "results.json");
         if let Some(violation) = violation.as_ref().filter(|_| !has_results || fingerprint.is_some()) {

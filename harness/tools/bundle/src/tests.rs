@@ -67,7 +67,8 @@ impl Fixture {
         contents.write(File::create(self.root.join("b.zip")).unwrap()).unwrap();
         let mut zip = ZipArchive::new(File::open(self.root.join("b.zip")).unwrap()).unwrap();
         let read = |index| {
-            let (mut file, mut text) = (zip.by_index(index).unwrap(), String::new());
+            let mut file = zip.by_index(index).unwrap();
+            let mut text = String::new();
             file.read_to_string(&mut text).unwrap();
             (file.name().unwrap().to_string(), text)
         };

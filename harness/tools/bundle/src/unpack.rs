@@ -95,7 +95,8 @@ pub(crate) fn unpack(
 fn masked_values(archive: &Archive, environment: Environment<'_>) -> Result<Vec<(String, String)>, Failure> {
     let is_name =
         |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-    let (mut values, mut missing) = (Vec::new(), Vec::new());
+    let mut values = Vec::new();
+    let mut missing = Vec::new();
     for variable in archive.list("variables") {
         if !is_name(&variable) {
             return Err(archive.invalid(&format!("{variable:?} is not a valid variable name")));

@@ -92,7 +92,8 @@ pub(crate) fn parse_kind(text: &'static str) -> Option<Kind> {
         "bool" => Kind::Bool,
         "integer" | "real" => {
             let mut words = arguments.split(' ');
-            let (min, max) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            let min = words.next()?.parse().ok()?;
+            let max = words.next()?.parse().ok()?;
             Kind::Number { integer: kind == "integer", min, max, unit: words.next().unwrap_or_default() }
         }
         "memory" => Kind::Memory,

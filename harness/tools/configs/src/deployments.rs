@@ -72,7 +72,8 @@ fn peers(server: &Analysis) -> BTreeSet<String> {
 fn group(analyses: Vec<Analysis>) -> Vec<Vec<Analysis>> {
     let peers: Vec<_> = analyses.iter().map(peers).collect();
     let refers = |from: usize, to: usize| {
-        let (a, b) = (&analyses[from], &analyses[to]);
+        let a = &analyses[from];
+        let b = &analyses[to];
         let share_cluster = (a.members.len() > 1 && a.members == b.members)
             || (a.product == Product::Patroni && a.value("scope") == b.value("scope"))
             || mongodb::rules::set_name(a).is_some_and(|name| mongodb::rules::set_name(b) == Some(name))
@@ -86,7 +87,8 @@ fn group(analyses: Vec<Analysis>) -> Vec<Vec<Analysis>> {
     };
     let mut labels: Vec<usize> = (0..analyses.len()).collect();
     for (from, to) in (0..analyses.len()).flat_map(|from| (0..from).map(move |to| (from, to))) {
-        let (old, new) = (labels[from], labels[to]);
+        let old = labels[from];
+        let new = labels[to];
         if old != new && (refers(from, to) || refers(to, from)) {
             labels.iter_mut().filter(|label| **label == old).for_each(|label| *label = new);
         }

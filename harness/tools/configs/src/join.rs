@@ -95,7 +95,8 @@ fn share_latest_members(nodes: &mut [Analysis]) {
     let Some(newest) = nodes.iter().filter(|node| joined_later(node)).max_by_key(|node| node.members.len()) else {
         return;
     };
-    let (latest, file) = (newest.members.clone(), newest.file_name());
+    let latest = newest.members.clone();
+    let file = newest.file_name();
     let names: BTreeSet<_> = latest.iter().map(|member| (&member.name, &member.host)).collect();
     for node in nodes.iter_mut().filter(|node| !node.members.is_empty() && node.members != latest) {
         if node.members.iter().all(|member| names.contains(&(&member.name, &member.host))) {

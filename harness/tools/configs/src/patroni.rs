@@ -245,7 +245,9 @@ impl Reader<'_> {
     fn parameters(&mut self, prefix: &str, configuration: Option<&Node>) {
         let parameters = configuration.and_then(|node| section(node, &["postgresql", "parameters"]));
         for Entry { key, location: line, value: node } in parameters.map_or(&[][..], Node::entries) {
-            let (name, at, value) = (format!("{prefix}{PARAMETER}{key}"), self.file.at(*line), canonical(node));
+            let name = format!("{prefix}{PARAMETER}{key}");
+            let at = self.file.at(*line);
+            let value = canonical(node);
             let parameter = key.to_ascii_lowercase();
             let effective = format!("{PARAMETER}{parameter}");
             let normalized = match PARAMETERS.get(&parameter) {
@@ -315,7 +317,8 @@ fn custom_conf(analysis: &mut Analysis, prefix: &str) {
 }
 
 pub(crate) fn replication(analysis: &mut Analysis, prefix: &str, citus: bool, standby_cluster: bool) {
-    let (mode_key, strict_key) = (format!("{prefix}synchronous_mode"), format!("{prefix}synchronous_mode_strict"));
+    let mode_key = format!("{prefix}synchronous_mode");
+    let strict_key = format!("{prefix}synchronous_mode_strict");
     let mode = analysis.text(&mode_key, if citus { "quorum" } else { "off" });
     let strict = boolean(&analysis.text(&strict_key, "off")) == Some(true);
     if standby_cluster {

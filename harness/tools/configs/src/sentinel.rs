@@ -118,7 +118,8 @@ fn check_quorum(primary: &str, members: &[Member], analysis: &mut Analysis) {
     let monitor = format!("sentinel monitor {primary}");
     let quorum = analysis.value(&monitor).and_then(|definition| definition.rsplit(' ').next()?.parse::<usize>().ok());
     let Some(quorum) = quorum.filter(|_| !members.is_empty()) else { return };
-    let (count, majority) = (members.len(), members.len() / 2 + 1);
+    let count = members.len();
+    let majority = members.len() / 2 + 1;
     let needed = quorum.max(majority);
     // A quorum of all Sentinels has its own finding, whose remedy is a majority.
     let reachable = if needed < count { needed } else { majority };

@@ -40,7 +40,8 @@ pub(crate) fn medium(directory: &str) -> Medium {
 pub(crate) fn persistent_directory(analysis: &mut Analysis, key: &str) {
     let Some(directory) = analysis.get(key).filter(|_| !analysis.launch.is_container) else { return };
     analysis.has_volatile_directory |= !matches!(medium(&directory), Medium::Disk);
-    let (setting, shown) = (&analysis.settings[key], quote(&directory));
+    let setting = &analysis.settings[key];
+    let shown = quote(&directory);
     let doubt = match medium(&directory) {
         Medium::Disk => return,
         Medium::Scratch => "is a temporary directory, which many systems clear",

@@ -11,7 +11,8 @@ pub(crate) struct Table<L>(BTreeMap<&'static str, Vec<(&'static str, L)>>);
 impl<L: Copy> Table<L> {
     /// Parses an embedded table. Panics if a row is malformed.
     pub(crate) fn parse(text: &'static str, labels: &[(&str, L)]) -> Table<L> {
-        let (mut sections, mut section) = (BTreeMap::<_, Vec<_>>::new(), "");
+        let mut sections = BTreeMap::<_, Vec<_>>::new();
+        let mut section = "";
         for row in text.lines().filter(|row| !row.is_empty() && !row.starts_with('#')) {
             if let Some(name) = row.strip_prefix('[') {
                 section = name.trim_end_matches(']');

@@ -153,7 +153,8 @@ fn run_checks(engine: &Engine, subject: &Subject<'_>) -> Result<Vec<Check>, Fail
             return Ok(checks);
         }
     }
-    let (mut checks, changes) = (Vec::new(), ["faults=none", "time=3s", "limits.heal=null"].map(String::from));
+    let mut checks = Vec::new();
+    let changes = ["faults=none", "time=3s", "limits.heal=null"].map(String::from);
     let Some(baseline) = checked_trial(engine, subject, &changes, "", &mut checks)? else { return Ok(checks) };
     checks.push(starts(&baseline));
     if baseline.failed.is_some() {
@@ -269,7 +270,9 @@ fn operations(trial: &TrialRun) -> Vec<Check> {
     }
     let line = |(name, Count { ended, errors }): (String, Count)| {
         let count_of = |outcome| ended.get(&outcome).copied().unwrap_or_default();
-        let (ok, fail, info) = (count_of(Outcome::Ok), count_of(Outcome::Fail), count_of(Outcome::Info));
+        let ok = count_of(Outcome::Ok);
+        let fail = count_of(Outcome::Fail);
+        let info = count_of(Outcome::Info);
         let mut found = format!("{ok} ok, {fail} failed, {info} indeterminate");
         if let Some((error, _)) = errors.iter().max_by_key(|(_, count)| **count) {
             found += &format!("; mostly `{error}`");

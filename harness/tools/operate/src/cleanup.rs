@@ -49,7 +49,9 @@ pub fn clean_up(dry_run: bool, report: &mut dyn FnMut(&str, CleanupOutcome)) -> 
 /// Kills sandbox processes whose controller has exited.
 fn processes(dry_run: bool, report: &mut dyn FnMut(&str, CleanupOutcome)) -> io::Result<()> {
     for leftover in orphaned_processes()? {
-        let (pid, command, controller) = (leftover.pid, &leftover.command, leftover.controller.pid());
+        let pid = leftover.pid;
+        let command = &leftover.command;
+        let controller = leftover.controller.pid();
         let description = format!("process {pid} ({command}), started by controller {controller}");
         let ended = if dry_run { Ok(()) } else { leftover.kill() };
         report(&description, ended.map_or_else(|e| CleanupOutcome::Failed(e.to_string()), |()| CleanupOutcome::Undone));

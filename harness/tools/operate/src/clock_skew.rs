@@ -95,7 +95,8 @@ pub fn hold(selection: &Selection<'_>, change: Change, duration: Option<Duration
         process_tree(selection.pid).into_iter().filter(|pid| !selection.tree && *pid != selection.pid).collect();
     let mut skew_new = |first: bool| -> Result<(), Failure> {
         for pid in process_tree(selection.pid).into_iter().filter(|pid| !bystanders.contains(pid)) {
-            let (known, state) = (skewed.contains(&pid), read(pid));
+            let known = skewed.contains(&pid);
+            let state = read(pid);
             // A child that was forked meanwhile has inherited the skew, and only needs the reset.
             if !first && !known && state.as_ref().is_ok_and(|state| state.replaced) {
                 recorded.extend(record_skew(selection, pid)?);

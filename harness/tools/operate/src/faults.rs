@@ -89,7 +89,8 @@ fn default_settings(kind: Kind) -> Map<String, Value> {
 /// of nodes selects the links between them and the rest of `nodes`.
 pub fn from_arguments(name: &str, selector: Option<&str>, set: &[String], nodes: &[Host]) -> Result<Value, Failure> {
     let kind = Kind::named(name).ok_or_else(|| Failure::Usage(format!("unknown fault kind {name}")))?;
-    let (links, mut settings) = (kind.on() == On::Links, default_settings(kind));
+    let links = kind.on() == On::Links;
+    let mut settings = default_settings(kind);
     for one in set {
         let (key, value) =
             one.split_once('=').ok_or_else(|| Failure::Usage(format!("--set {one}: expected KEY=VALUE")))?;

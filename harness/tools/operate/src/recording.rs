@@ -51,8 +51,11 @@ pub fn to_scenario(engine: &Engine, directory: &RunDir) -> Result<Scenario, Fail
     let since = |time: Time| time.duration().saturating_sub(main_start.duration());
     // Commands in a shell script can be only a few milliseconds apart.
     let round = |time: Duration| Duration::from_millis(time.as_millis() as u64);
-    let (mut faults, mut steps, mut lock_operations) = (Vec::new(), Vec::new(), 0);
-    let (mut previous, mut margin): (Option<(u64, Time)>, _) = (None, MARGIN);
+    let mut faults = Vec::new();
+    let mut steps = Vec::new();
+    let mut lock_operations = 0;
+    let mut previous: Option<(u64, Time)> = None;
+    let mut margin = MARGIN;
     let mut admin_faults = BTreeMap::new();
     for line in records.lines() {
         let mut action = serde_json::from_str(line).map_err(|e| failed(&e))?;
@@ -125,7 +128,9 @@ fn times(history: &Path) -> Result<(FaultTimes, Time, Time), Failure> {
     let failed = |e| Failure::infrastructure(&format!("cannot read {}", history.display()), e);
     let mut file = File::open(history).map_err(failed)?;
     file.seek(SeekFrom::Start(0)).map_err(failed)?;
-    let (mut times, mut main_start, mut end) = (FaultTimes::new(), Time(0), Time(0));
+    let mut times = FaultTimes::new();
+    let mut main_start = Time(0);
+    let mut end = Time(0);
     for line in BufReader::new(file).split(b'\n') {
         let Ok(event) = jsonl::event(&line.map_err(failed)?) else { continue };
         match event.kind {

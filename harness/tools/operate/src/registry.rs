@@ -95,7 +95,8 @@ impl RegisteredCluster {
                 }
                 if all.len() > 1 {
                     let names: Vec<String> = all.into_iter().map(|cluster| cluster.name).collect();
-                    let (names, program) = (names.join(", "), program::name());
+                    let names = names.join(", ");
+                    let program = program::name();
                     return Err(Failure::Usage(format!(
                         "several clusters are running ({names}); pass --cluster, or run `{program} context use NAME`"
                     )));
@@ -168,7 +169,8 @@ impl RegisteredCluster {
 
     /// Registers the cluster atomically.
     pub(crate) fn register(&self) -> Result<(), Failure> {
-        let (partial, path) = (self.path("half")?, self.path("json")?);
+        let partial = self.path("half")?;
+        let path = self.path("json")?;
         let text =
             serde_json::to_string(self).map_err(|e| Failure::infrastructure("cannot encode the registry entry", e))?;
         let written = std::fs::write(&partial, text).and_then(|()| std::fs::rename(&partial, &path));

@@ -73,7 +73,8 @@ fn flag_violations(mut checker: OnlineCheck, violated: Arc<AtomicBool>) -> Onlin
 async fn read_request(
     reader: &mut (impl AsyncBufRead + Unpin),
 ) -> std::io::Result<Option<Result<ClusterRequest, String>>> {
-    let (mut line, mut oversized) = (Vec::new(), false);
+    let mut line = Vec::new();
+    let mut oversized = false;
     while (&mut *reader).take(MAX_REQUEST_BYTES).read_until(b'\n', &mut line).await? as u64 == MAX_REQUEST_BYTES
         && !line.ends_with(b"\n")
     {

@@ -52,7 +52,8 @@ struct Screen {
 
 impl Screen {
     fn new(cluster: RegisteredCluster, target: Target) -> Screen {
-        let (rates, latencies) = (VecDeque::new(), VecDeque::new());
+        let rates = VecDeque::new();
+        let latencies = VecDeque::new();
         Screen {
             cluster,
             target,
@@ -174,7 +175,8 @@ impl Screen {
             nodes.iter().map(|other| other.name.clone()).filter(|name| *name != node.name).collect();
         let fault = on_node(effect, &node.name, &others);
         let duration = if self.target.needs_duration(&fault) { FAULT_DURATION } else { Duration::ZERO };
-        let (kind, fault) = (fault.kind(), to_inline_yaml(&encode(&fault)));
+        let kind = fault.kind();
+        let fault = to_inline_yaml(&encode(&fault));
         self.message = format!("injecting {} on {} …", kind.name(), node.name);
         self.request(ClusterRequest::Inject { fault, duration }, |reply: FaultEvidence| {
             format!("{} {}: {}", reply.number, if reply.proven { "verified" } else { "NOT VERIFIED" }, reply.what)

@@ -105,8 +105,10 @@ pub(crate) fn attempt(
     }
     let (sender, receiver) = mpsc::channel();
     let execute = {
-        let (engine, frontend) = (engine.clone().with_frontend(frontend.clone()), frontend.clone());
-        let (entry, scenario) = (entry.clone(), scenario.clone());
+        let engine = engine.clone().with_frontend(frontend.clone());
+        let frontend = frontend.clone();
+        let entry = entry.clone();
+        let scenario = scenario.clone();
         let Folders { out, regressions } = folders.clone();
         move || {
             let _ = sender.send(match (&entry.hunt, backend) {
@@ -153,7 +155,8 @@ fn run_processes(
     frontend: &EntryFrontend,
 ) -> Result<Outcome, Failure> {
     real::check(engine, backend, scenario)?;
-    let (rerun, checkout) = (entry.run_command(scenario), entry.project());
+    let rerun = entry.run_command(scenario);
+    let checkout = entry.project();
     let directory = RunDir::with_scenario(engine, out, &scenario.name, scenario)?;
     checkout.iter().try_for_each(|checkout| checkout.write(&directory))?;
     let header = ReproHeader::read(&entry.scenario)?;
@@ -207,7 +210,8 @@ fn hunt(
     *frontend.active() = Some(hunt.interrupter());
     let hunt = hunt.run()?;
     store_pages(engine, &hunt);
-    let (conclusion, totals) = (hunt.conclusion(), hunt.totals());
+    let conclusion = hunt.conclusion();
+    let totals = hunt.totals();
     let first = totals.findings.first();
     let summary = match first {
         Some(finding) => finding.summary.clone(),

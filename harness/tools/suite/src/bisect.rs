@@ -90,7 +90,8 @@ pub fn bisect(
     let folder = file.parent().unwrap_or(Path::new("/"));
     let root = PathBuf::from(git(folder, &["rev-parse", "--show-toplevel"])?);
     let commit = |name: &str| git(&root, &["rev-parse", "--verify", "--end-of-options", &format!("{name}^{{commit}}")]);
-    let (good, mut bad) = (commit(good)?, commit(bad)?);
+    let good = commit(good)?;
+    let mut bad = commit(bad)?;
     let directory = RunDir::create(engine, options.out, &format!("{}-bisect", suite.name))?;
     let worktree = Worktree::new(engine, options, suite, &root, &file, &directory)?;
     let mut tested = Vec::new();
@@ -172,7 +173,8 @@ impl<'a> Worktree<'a> {
             };
             overlay.push((file.clone(), tree.join(inside)));
         }
-        let (stop, running) = (Arc::new(AtomicBool::new(false)), Arc::<RunningChildren>::default());
+        let stop = Arc::new(AtomicBool::new(false));
+        let running = Arc::<RunningChildren>::default();
         stop_on_signal(&stop, &running)?;
         git(root, &["worktree", "add", "--quiet", "--detach", &tree.to_string_lossy()])?;
         let out = directory.path().join("runs");

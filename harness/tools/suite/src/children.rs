@@ -44,7 +44,8 @@ fn die_with_this_thread(command: &mut Command) {
 
 /// On Ctrl-C, stops the active runs gracefully and prevents new ones from starting.
 pub(crate) fn stop_on_signal(stop: &Arc<AtomicBool>, running: &Arc<RunningChildren>) -> Result<(), Failure> {
-    let (stop, running) = (stop.clone(), running.clone());
+    let stop = stop.clone();
+    let running = running.clone();
     signals::watch(move |_| {
         stop.store(true, Ordering::SeqCst);
         interrupt_all(&running);

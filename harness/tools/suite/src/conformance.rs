@@ -171,7 +171,8 @@ pub fn mismatches(script: &Script, runs: &[ScriptRun]) -> Vec<Mismatch> {
             && line.is_certain()
             && !is_equivalent(one, other)
         {
-            let (one, other) = (describe_completion(one), describe_completion(other));
+            let one = describe_completion(one);
+            let other = describe_completion(other);
             let description = format!("{}   backends differ: {one} versus {other}", line.text);
             mismatches.push(Mismatch { kind: MismatchKind::BackendsDiffer, backend: None, description });
         }

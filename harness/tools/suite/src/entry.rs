@@ -78,7 +78,8 @@ pub(crate) fn run_with_retries(
             outcome.map_or_else(|failure| failed(entry, &scenario, &failure), |outcome| evaluate(entry, outcome));
         let is_stopped = stops.load(Ordering::SeqCst) > 0;
         if result.class != Some(Class::Infrastructure) || is_permanent || tries > retries || is_stopped {
-            let (seconds, files) = (began.elapsed().as_secs_f64(), FileRecorder::of(engine).files());
+            let seconds = began.elapsed().as_secs_f64();
+            let files = FileRecorder::of(engine).files();
             return EntryResult { tries, seconds, seed: scenario.seed, files, ..result };
         }
     }

@@ -123,7 +123,8 @@ impl Entry {
 
     /// Reads the entry's file. A repro gets the programs and the target of its checkout.
     fn read_scenario(&self, engine: &Engine, options: &Options) -> Result<Scenario, Failure> {
-        let (file, starts) = (&self.scenario, self.checkout_starts());
+        let file = &self.scenario;
+        let starts = self.checkout_starts();
         let Some(header) = ReproHeader::read(file)? else {
             return scenario::resolve_from(engine, file, options, &starts);
         };

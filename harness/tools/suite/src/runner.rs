@@ -24,7 +24,8 @@ pub fn run(
     progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> Result<SuiteResult, Failure> {
     let is_selected = |entry: &Entry| options.partition.is_none_or(|part| part.contains(&entry.name));
-    let (mut scenarios, mut fingerprints) = (Vec::new(), Vec::new());
+    let mut scenarios = Vec::new();
+    let mut fingerprints = Vec::new();
     for entry in &suite.entries {
         let scenario = entry.resolve(engine)?;
         if is_selected(entry) {

@@ -111,8 +111,11 @@ pub fn assess(
 /// The reason for a verdict, if the trials give it.
 fn trial_reason(safety: SafetyVerdict, trials: &[Trial], is_real: bool) -> Option<String> {
     let sum = |count: fn(&Totals) -> u64| trials.iter().map(|trial| count(&trial.totals)).sum::<u64>();
-    let (runs, failed, unknown) = (sum(|hunt| hunt.runs), sum(|hunt| hunt.failed), sum(|hunt| hunt.unknown));
-    let (real_runs, noun) = (text::count(runs as usize, "run"), text::pluralize(runs as usize, "run", "runs"));
+    let runs = sum(|hunt| hunt.runs);
+    let failed = sum(|hunt| hunt.failed);
+    let unknown = sum(|hunt| hunt.unknown);
+    let real_runs = text::count(runs as usize, "run");
+    let noun = text::pluralize(runs as usize, "run", "runs");
     let runs = statistics::grouped(runs);
     match safety {
         SafetyVerdict::Safe if is_real => Some(format!("no violation in {real_runs}.")),

@@ -101,7 +101,8 @@ pub fn search(
         }
     };
     let ends = (is_safe(range.from)?, is_safe(range.to)?);
-    let (mut low, mut high) = (range.from, range.to);
+    let mut low = range.from;
+    let mut high = range.to;
     while ends.0 != ends.1 && high - low > range.step() {
         let middle = low + ((high - low) / 2 / range.step()).max(1) * range.step();
         if is_safe(middle)? == ends.0 { low = middle } else { high = middle }

@@ -65,10 +65,12 @@ pub fn experiments(
     let seed = options.seed.clone().unwrap_or_else(|| scenario::fresh_seed().to_string());
     let with = |more: &[&str]| {
         let set = options.set.iter().cloned().chain(more.iter().map(|one| (*one).to_owned())).collect();
-        let (concurrency, rate) = (Some("12".into()), Some(if real { "200" } else { "400" }.into()));
+        let concurrency = Some("12".into());
+        let rate = Some(if real { "200" } else { "400" }.into());
         scenario::load(engine, file, &Options { seed: Some(seed.clone()), set, concurrency, rate, ..options.clone() })
     };
-    let (from, to) = (PARTITION_SPAN.0.as_secs(), PARTITION_SPAN.1.as_secs());
+    let from = PARTITION_SPAN.0.as_secs();
+    let to = PARTITION_SPAN.1.as_secs();
     let cut =
         format!("faults=[{{at: {from}s, duration: {}s, partition: {{grudge: halves, clients: split}}}}]", to - from);
     let split = with(&["clients=4", &format!("time={}s", to + 1), &cut])?;
@@ -79,7 +81,8 @@ pub fn experiments(
     let hosts = split.node_names();
     let faults = if real && hosts.len() > 1 {
         let pairs = hosts.iter().enumerate().flat_map(|(at, a)| hosts[..at].iter().map(move |b| format!("[{a}, {b}]")));
-        let (links, by) = (pairs.collect::<Vec<_>>().join(", "), SLOW_LINK_LATENCY.as_millis());
+        let links = pairs.collect::<Vec<_>>().join(", ");
+        let by = SLOW_LINK_LATENCY.as_millis();
         format!("faults=[{{at: 0s, duration: 6s, delay: {{links: [{links}], by: {by}ms}}}}]")
     } else {
         "faults=none".into()
@@ -95,7 +98,8 @@ pub fn classify(
 ) -> Result<Classification, Failure> {
     let [split, slow] = scenarios;
     let (served, metrics) = if let Some(runner) = real {
-        let (mut served, mut metrics) = (vec![None; runner.runs.into()], vec![None; runner.runs.into()]);
+        let mut served = vec![None; runner.runs.into()];
+        let mut metrics = vec![None; runner.runs.into()];
         let runs = runner.run(scenarios, &mut |index, run, _| {
             let start = run.faults.first().and_then(|fault| fault.start).unwrap_or_default();
             match index % 2 {
@@ -118,7 +122,8 @@ pub fn classify(
     let violations = [split_violated, slow_violated].map(|runs| runs.into_iter().map(u64::from).sum::<u64>());
     let available = served.iter().all(|(reads, writes)| reads.min(*writes) > 0.5);
     let (reads, writes): (Vec<f64>, Vec<f64>) = served.into_iter().unzip();
-    let (latency, round_trip_ms) = (RunMetrics::average(&metrics), SLOW_LINK_LATENCY.as_secs_f64() * 2e3);
+    let latency = RunMetrics::average(&metrics);
+    let round_trip_ms = SLOW_LINK_LATENCY.as_secs_f64() * 2e3;
     Ok(Classification {
         class: format!("P{}/E{}", if available { "A" } else { "C" }, if violations[1] > 0 { "L" } else { "C" }),
         available,

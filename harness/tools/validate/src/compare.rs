@@ -59,7 +59,8 @@ pub fn compare(
         on_run();
         RunMetrics::from_run(run)
     };
-    let (a, b) = (sampler.check(a, None, &measure)?, sampler.check(b, None, &measure)?);
+    let a = sampler.check(a, None, &measure)?;
+    let b = sampler.check(b, None, &measure)?;
     let pairs = a.into_iter().zip(b).map(|(a, b)| Ok((a?, b?)));
     Ok(summarize(conclusive(pairs)?))
 }
@@ -87,10 +88,13 @@ fn summarize(pairs: Vec<(RunSample, RunSample)>) -> Comparison {
     let metrics = rows.map(|(name, unit, metric)| {
         let values =
             |samples: &[RunSample]| samples.iter().map(|(run_metrics, _)| metric(run_metrics)).collect::<Vec<f64>>();
-        let (a, b) = (values(a), values(b));
+        let a = values(a);
+        let b = values(b);
         // Pair runs by seed, so that randomness common to both cancels out.
         let delta: Vec<f64> = a.iter().zip(&b).map(|(a, b)| b - a).collect();
-        let ((a, _), (b, _), (delta, bound)) = (mean(&a), mean(&b), mean(&delta));
+        let (a, _) = mean(&a);
+        let (b, _) = mean(&b);
+        let (delta, bound) = mean(&delta);
         Difference { name, unit, a, b, difference: delta, bound }
     });
     Comparison {

@@ -144,7 +144,8 @@ impl<'a> ConfigAssessment<'a> {
 
     /// The limits of the verdict's coverage. Values are left out, because they can be passwords.
     fn coverage(&self) -> Vec<String> {
-        let (unexamined, total) = (self.unexamined(), self.analysis.settings.len());
+        let unexamined = self.unexamined();
+        let total = self.analysis.settings.len();
         let mut lines =
             vec![format!("Rules examined {} of {}.", total - unexamined.len(), text::count(total, "setting"))];
         if !unexamined.is_empty() {

@@ -135,7 +135,8 @@ pub fn cell_count(axes: &[Axis]) -> usize {
 
 /// The value on each axis of the combination at `position`. The last axis varies fastest.
 pub fn settings_at(axes: &[Axis], position: usize) -> Vec<String> {
-    let (mut rest, mut settings) = (position, Vec::new());
+    let mut rest = position;
+    let mut settings = Vec::new();
     for axis in axes.iter().rev() {
         settings.insert(0, axis.values[rest % axis.values.len()].clone());
         rest /= axis.values.len();

@@ -6,7 +6,8 @@ use crate::config_file::{printable, sentence};
 use crate::output::config_file::{EditRow, PatchRow, UnfixedRow};
 
 fn edit_text(edit: &Edit) -> String {
-    let (file, text) = (edit.file.display(), &edit.text);
+    let file = edit.file.display();
+    let text = &edit.text;
     match edit.line {
         Some(line) => format!("  {file}:{line}: change to  {text}"),
         None if let Some(place) = edit.command_line() => format!("  {file}: to {place}, add  {text}"),

@@ -63,7 +63,8 @@ impl Sampler<'_> {
     ) -> Result<Vec<Checked<T>>, Failure> {
         let examiner = simulator(self.engine).checkers(scenario);
         self.measure(scenario, latency, &|run| {
-            let (check, measured) = (check_run(run, &examiner, &budget_of(scenario)), measure(run));
+            let check = check_run(run, &examiner, &budget_of(scenario));
+            let measured = measure(run);
             let violated = !check.violations.is_empty();
             match check.harness_failure.or(check.unknown.map(|undecided| undecided.to_string())) {
                 Some(reason) if !violated => Err(Undecided { tally: Tally::of(Verdict::Unknown, None), reason }),
@@ -75,7 +76,9 @@ impl Sampler<'_> {
 
 /// The measurements of the runs that have a verdict. Fails if a hunt with so few of them would have no verdict.
 pub(crate) fn conclusive<T>(runs: impl IntoIterator<Item = Result<T, Undecided>>) -> Result<Vec<T>, Failure> {
-    let (mut measured, mut tally, mut first_reason) = (Vec::new(), Tally::default(), None);
+    let mut measured = Vec::new();
+    let mut tally = Tally::default();
+    let mut first_reason = None;
     for run in runs {
         match run {
             Ok(run) => measured.push(run),

@@ -65,7 +65,8 @@ impl FromStr for ServiceLevelObjective {
 
     fn from_str(text: &str) -> Result<ServiceLevelObjective, ObjectiveError> {
         let at = text.find(['<', '>', '≥', '≤']).ok_or(ObjectiveError::Syntax)?;
-        let (name, bound) = (text[..at].trim(), text[at..].trim_start_matches(['<', '>', '=', '≥', '≤']).trim());
+        let name = text[..at].trim();
+        let bound = text[at..].trim_start_matches(['<', '>', '=', '≥', '≤']).trim();
         let max =
             || duress_core::plugin::duration::read(bound).map_err(|e| ObjectiveError::Duration(bound.into(), e.into()));
         let below = text[at..].starts_with(['<', '≤']);

@@ -110,7 +110,9 @@ impl TrialRunner {
     /// A runner that hunts each variant for `time`. Creates the validation's directory below `out`, with the scenario.
     pub fn simulated(engine: &Engine, scenario: &Scenario, out: &Path, time: Duration) -> Result<TrialRunner, Failure> {
         let directory = RunDir::with_scenario(engine, out, &format!("{}-validate", scenario.name), scenario)?;
-        let (engine, progress, started) = (engine.clone(), Arc::default(), Instant::now());
+        let engine = engine.clone();
+        let progress = Arc::default();
+        let started = Instant::now();
         Ok(TrialRunner { engine, directory, time, seeds: None, jobs: None, progress, started, real: None })
     }
 
@@ -128,7 +130,8 @@ impl TrialRunner {
             return Trial::run_real(real, scenario, name);
         }
         let TrialRunner { seeds, jobs, .. } = *self;
-        let (time, shrink) = (seeds.is_none().then_some(self.time), SHRINK_BUDGET.min(self.time));
+        let time = seeds.is_none().then_some(self.time);
+        let shrink = SHRINK_BUDGET.min(self.time);
         let options = HuntOptions {
             search: Some(Search::Random),
             seeds,
@@ -144,7 +147,9 @@ impl TrialRunner {
         let mut strict = scenario.clone();
         strict.limits.known_findings.clear();
         let hunt = Hunt::new(&self.engine, &strict, &request, &|_| {})?.run()?;
-        let (claims, doubt, caveats) = (hunt.claims().collect(), hunt.totals().doubt(), hunt.totals().caveats());
+        let claims = hunt.claims().collect();
+        let doubt = hunt.totals().doubt();
+        let caveats = hunt.totals().caveats();
         let is_interrupted = hunt.interrupted;
         let totals = hunt.totals().clone();
         // A guarantee is violated once, whatever the number of its anomalies.
@@ -160,8 +165,8 @@ impl TrialRunner {
             .map_err(|e| Failure::infrastructure(&format!("cannot create {}", folder.display()), e))?;
         write_findings(&self.engine, &folder, &mut findings)?;
         // The others only measure obligations.
-        let (own, applied) =
-            (assemble::checkers(&self.engine, scenario, None), simulator(&self.engine).checkers(scenario));
+        let own = assemble::checkers(&self.engine, scenario, None);
+        let applied = simulator(&self.engine).checkers(scenario);
         let names = own.iter().map(|checker| checker.name()).filter(|name| applied.names().any(|one| one == *name));
         let checkers = names.map(String::from).collect();
         Ok(Trial {

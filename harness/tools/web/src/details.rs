@@ -63,7 +63,8 @@ impl Details {
             ..Details::default()
         });
         // The picture identifies a merged matrix, and one of version 0.2.
-        let (is_matrix, is_shard) = (path.join("matrix.svg").exists(), run.has_scenario && path.join(SUMMARY).exists());
+        let is_matrix = path.join("matrix.svg").exists();
+        let is_shard = run.has_scenario && path.join(SUMMARY).exists();
         let is_boundary = migration::hunts::is_boundary_search(&details.summary);
         Details { is_partial: details.is_partial || is_matrix || is_boundary || is_shard, ..details }
     }
@@ -157,7 +158,8 @@ pub(crate) struct Summary {
 fn merged(directory: &Path) -> Option<Details> {
     let Summary { summary, hunt, entries, .. } =
         parse_upgraded(read(directory, SUMMARY)?.as_bytes(), migration::hunts::upgrade_results).ok()?;
-    let (seconds, only_failures) = (hunt.as_ref().and_then(|hunt| hunt.elapsed_s), hunt.is_some());
+    let seconds = hunt.as_ref().and_then(|hunt| hunt.elapsed_s);
+    let only_failures = hunt.is_some();
     let violations = hunt.map(|hunt| hunt.findings).unwrap_or_default();
     let findings = violations.clone().into_iter().map(Check::from);
     let entry = |Entry { name, verdict, summary, .. }| Check { name, verdict, summary };

@@ -26,7 +26,8 @@ struct Occurrences<'a> {
 /// The findings of runs that are sorted from the newest, in the same order.
 fn group<'a>(store: &RunStore, runs: &[&'a StoredRun]) -> Vec<(Key, Occurrences<'a>)> {
     let details: Vec<Details> = runs.par_iter().map(|run| Details::read(store, run)).collect();
-    let (mut findings, mut positions) = (Vec::<(Key, Occurrences<'_>)>::new(), BTreeMap::new());
+    let mut findings = Vec::<(Key, Occurrences<'_>)>::new();
+    let mut positions = BTreeMap::new();
     for (run, details) in runs.iter().zip(details) {
         for violation in details.violations {
             let key = (run.name.clone(), violation.property.into(), violation.signature);

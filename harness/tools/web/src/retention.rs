@@ -82,8 +82,10 @@ impl RetentionLimits {
 
     /// Selects the runs to remove. `runs` must be sorted newest first.
     fn select_for_removal(self, runs: Vec<RetentionCandidate>) -> Vec<RetentionCandidate> {
-        let (mut count, mut bytes) = (runs.len(), runs.iter().map(|run| run.bytes).sum::<u64>());
-        let (mut seen, mut seen_finished) = (BTreeSet::new(), BTreeSet::new());
+        let mut count = runs.len();
+        let mut bytes = runs.iter().map(|run| run.bytes).sum::<u64>();
+        let mut seen = BTreeSet::new();
+        let mut seen_finished = BTreeSet::new();
         let mut is_protected = |run: &RetentionCandidate| {
             let is_newest = seen.insert(run.scenario.clone());
             let is_newest_finished = run.finished && seen_finished.insert(run.scenario.clone());
@@ -185,8 +187,11 @@ mod tests {
 
     #[test]
     fn the_newest_run_the_latest_link_and_renamed_runs_survive() {
-        let (old, ninth, tenth) = ("20200101T000000Z", "20200102T000000Z-9", "20200102T000000Z-10");
-        let (killed, future) = ("20200103T000000Z-99", "29990101T000000Z");
+        let old = "20200101T000000Z";
+        let ninth = "20200102T000000Z-9";
+        let tenth = "20200102T000000Z-10";
+        let killed = "20200103T000000Z-99";
+        let future = "29990101T000000Z";
         assert_eq!(survivors(&["baseline", "0-first", old, ninth], "gone"), ["baseline", "0-first", ninth]);
         assert_eq!(survivors(&[ninth, tenth], "gone"), [tenth]);
         assert_eq!(survivors(&[old, ninth, future], ninth), [ninth, future]);

@@ -77,7 +77,8 @@ async fn enforce_retention(engine: Engine, store: RunStore, limits: RetentionLim
     let mut hours = tokio::time::interval(Duration::from_secs(3600));
     loop {
         hours.tick().await;
-        let (task_engine, store) = (engine.clone(), store.clone());
+        let task_engine = engine.clone();
+        let store = store.clone();
         match tokio::task::spawn_blocking(move || limits.apply(&task_engine, &store)).await {
             Ok((0, _)) | Err(_) => {}
             Ok((runs, bytes)) => {

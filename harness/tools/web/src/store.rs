@@ -42,7 +42,8 @@ pub(crate) struct RunQuery {
 impl RunQuery {
     /// Whether a run's directory name is in the date range. Reads no files.
     fn matches_date(&self, time: &str) -> bool {
-        let (from, to) = (self.from.replace('-', ""), self.to.replace('-', ""));
+        let from = self.from.replace('-', "");
+        let to = self.to.replace('-', "");
         let day = time.get(..8).unwrap_or(time);
         (from.is_empty() || day >= from.as_str()) && (to.is_empty() || day <= to.as_str())
     }

@@ -41,7 +41,8 @@ fn classify(verdicts: &[Option<Verdict>]) -> (Status, usize) {
     let first_after = |verdict, after: Option<usize>| {
         (after.map_or(0, |at| at + 1)..verdicts.len()).find(|at| verdicts[*at] == Some(verdict))
     };
-    let (valid, invalid) = (last(Verdict::Valid), last(Verdict::Invalid));
+    let valid = last(Verdict::Valid);
+    let invalid = last(Verdict::Invalid);
     if let Some(since) = first_after(Verdict::Invalid, valid) {
         (if Some(since) == invalid { Status::New } else { Status::Ongoing }, since)
     } else if let Some(since) = first_after(Verdict::Unknown, valid) {

@@ -96,7 +96,8 @@ impl Deadline {
 
 /// The first true time at which the clock, without its strobe, shows at least `target`.
 fn reaches(setting: &ClockSetting, target: i64) -> i64 {
-    let (distance, speed) = (i128::from(target) - i128::from(setting.value), i128::from(ONE + setting.rate));
+    let distance = i128::from(target) - i128::from(setting.value);
+    let speed = i128::from(ONE + setting.rate);
     if distance <= 0 {
         return setting.base;
     }
@@ -153,9 +154,10 @@ mod tests {
 
     #[test]
     fn a_heal_moves_only_deadlines_that_were_computed_ahead() {
-        let (healed, heal) = (ClockSetting::default(), StepBack { from: HOUR, to: 0 });
-        let (mut during, mut before) =
-            (wall(NOW + HOUR + SECOND, &ahead(HOUR), None), wall(NOW + 2 * HOUR, &healed, None));
+        let healed = ClockSetting::default();
+        let heal = StepBack { from: HOUR, to: 0 };
+        let mut during = wall(NOW + HOUR + SECOND, &ahead(HOUR), None);
+        let mut before = wall(NOW + 2 * HOUR, &healed, None);
         during.follow(heal);
         before.follow(heal);
         assert_eq!(during.expiry(&healed, NOW), NOW + SECOND);
@@ -168,7 +170,9 @@ mod tests {
 
     #[test]
     fn a_deadline_from_another_thread_is_not_moved_long_after_the_heal() {
-        let (healed, heal, later) = (ClockSetting::default(), StepBack { from: 10 * SECOND, to: 0 }, NOW + HOUR);
+        let healed = ClockSetting::default();
+        let heal = StepBack { from: 10 * SECOND, to: 0 };
+        let later = NOW + HOUR;
         let deadline = Deadline::new(Clock::Realtime, later + SECOND, &healed, later, Some(heal));
         assert_eq!(deadline.expiry(&healed, later), later + SECOND);
     }

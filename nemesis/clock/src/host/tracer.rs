@@ -74,9 +74,11 @@ impl Tracer {
 
     /// Publishes new settings, and interrupts all threads so that their waits and timers are translated again.
     pub(super) fn change(&mut self, restart: bool, changes: &[(Clock, Change)]) -> Result<(), String> {
-        let (mut step, mut changed) = (None, false);
+        let mut step = None;
+        let mut changed = false;
         self.segment.update(|settings, now| {
-            let (before, wall) = (*settings, Clock::Realtime as usize);
+            let before = *settings;
+            let wall = Clock::Realtime as usize;
             if restart {
                 *settings = Default::default();
             }
@@ -109,7 +111,8 @@ impl Tracer {
     /// Returns the number of processes whose memory has the patch, and the processes that should have it but do not.
     pub(super) fn verify(&self) -> Result<(usize, Vec<i32>), String> {
         self.untraced.clone().map_or(Ok(()), Err)?;
-        let (mut patched, mut unpatched) = (0, Vec::new());
+        let mut patched = 0;
+        let mut unpatched = Vec::new();
         for (pid, process) in &self.processes {
             match &process.program {
                 // A process that was killed during its `exec` has no memory left.

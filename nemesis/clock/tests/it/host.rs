@@ -71,7 +71,9 @@ impl Host {
 
     /// Sends a line, and asserts that the first `count` numbers of the reply are the time `ahead` of the true one.
     fn assert_ahead(&mut self, line: &str, unit: i64, count: usize, ahead: i64) {
-        let (before, reply, after) = (true_now(), self.request(line), true_now());
+        let before = true_now();
+        let reply = self.request(line);
+        let after = true_now();
         let times: Vec<i64> = reply.split(' ').take(count).map(|time| time.parse().expect(&reply)).collect();
         let expected = before + ahead - 2 * SECOND..=after + ahead;
         assert!(times.iter().all(|time| expected.contains(&(time * unit))), "{line}: {reply} is not in {expected:?}");
@@ -136,7 +138,8 @@ pub(crate) fn timed_waits_work(command: Command) {
         host.skew(clocks, change);
         let reads =
             |host: &Host| host.clock.read(host.pid()).expect("the program runs").clocks.map(|clock| clock.reads);
-        let (before, began) = (reads(&host), Instant::now());
+        let before = reads(&host);
+        let began = Instant::now();
         host.request(&WAIT_MS.to_string());
         // Some runtimes round each wait down by a millisecond.
         let shortest = Duration::from_millis(u64::from(2 * (WAIT_MS - 2) / speed));

@@ -262,7 +262,8 @@ fn a_strobe_flips() {
     let mut program = Program::start(&mut Command::new(compiled(folder.path(), &[])));
     let strobe = Change::Strobe { by: -10 * SECOND, every: Duration::from_millis(20) };
     skew(program.pid(), &[(Clock::Realtime, strobe)]).expect("strobe");
-    let (mut near, mut far) = (0, 0);
+    let mut near = 0;
+    let mut far = 0;
     for _ in 0..200 {
         let ahead = program.query().0 - true_now();
         if ahead > -5 * SECOND {
@@ -341,7 +342,8 @@ fn a_watch_sees_reads_rates_and_flips() {
     let folder = tempfile::tempdir().expect("a folder");
     // The program's thread reads the clocks continuously.
     let mut program = Program::start(Command::new(compiled(folder.path(), &[])).arg("1"));
-    let (pid, long) = (program.pid(), Duration::from_secs(20));
+    let pid = program.pid();
+    let long = Duration::from_secs(20);
     let strobe = Change::Strobe { by: SECOND, every: Duration::from_millis(5) };
     skew(pid, &[(Clock::Realtime, strobe), (Clock::Monotonic, Change::Rate(500.0))]).expect("skewed");
     let seen = watch(pid, long, |seen| {
@@ -383,7 +385,8 @@ fn a_process_with_threads_is_killed_while_it_is_skewed() {
     let path = compiled(folder.path(), &[]);
     for round in 0..60 {
         let mut program = Program::start(Command::new(&path).arg("1"));
-        let (pid, (sender, ended)) = (program.pid(), std::sync::mpsc::channel());
+        let pid = program.pid();
+        let (sender, ended) = std::sync::mpsc::channel();
         let skewer = thread::spawn(move || {
             let changes = [Change::Rate(500.0), Change::Reset].into_iter().cycle().take(1_000_000);
             let error = changes.map(|change| skew(pid, &[(Clock::Realtime, change)])).find_map(Result::err);

@@ -5,7 +5,8 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 fn main() {
-    let (start, (_sender, receiver)) = (Instant::now(), mpsc::channel::<()>());
+    let start = Instant::now();
+    let (_sender, receiver) = mpsc::channel::<()>();
     for line in std::io::stdin().lines() {
         if let Ok(duration) = line.unwrap().parse().map(Duration::from_millis) {
             std::thread::sleep(duration);

@@ -51,7 +51,10 @@ fn copy_opacity(from: &Path, to: &Path) -> io::Result<()> {
     if !from.iter().any(|name| name == LAYER) {
         return Ok(());
     }
-    let (name, from, to, mut value) = (c"user.overlay.opaque".as_ptr(), File::open(from)?, File::open(to)?, 0_u8);
+    let name = c"user.overlay.opaque".as_ptr();
+    let from = File::open(from)?;
+    let to = File::open(to)?;
+    let mut value = 0_u8;
     // SAFETY: the name is terminated, and both calls access at most the one byte of `value`.
     let failed = unsafe {
         libc::fgetxattr(from.as_raw_fd(), name, (&raw mut value).cast(), 1) == 1
@@ -61,7 +64,8 @@ fn copy_opacity(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn set_attributes(entry: &Entry, path: &Path) -> io::Result<()> {
-    let (wanted, actual) = (&entry.metadata, path.symlink_metadata()?);
+    let wanted = &entry.metadata;
+    let actual = path.symlink_metadata()?;
     if (actual.uid(), actual.gid()) != (wanted.uid(), wanted.gid()) {
         lchown(path, Some(wanted.uid()), Some(wanted.gid()))?;
     }

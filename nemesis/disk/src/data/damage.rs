@@ -86,7 +86,8 @@ fn flip(root: &Path, entry: &Entry, seed: Seed) -> io::Result<String> {
 }
 
 fn truncate(root: &Path, entry: &Entry, seed: Seed) -> io::Result<String> {
-    let (file, before) = (entry.open(root, true)?, entry.metadata.len());
+    let file = entry.open(root, true)?;
+    let before = entry.metadata.len();
     let offset = choose_offset(&file, before, seed)?;
     file.set_len(offset)?;
     file.sync_all()?;

@@ -39,7 +39,8 @@ pub(super) fn list(root: &Path) -> io::Result<Vec<Entry>> {
     if root.is_symlink() {
         return Err(io::Error::other("the data directory is a symbolic link"));
     }
-    let (mut entries, mut pending) = (Vec::new(), vec![PathBuf::new()]);
+    let mut entries = Vec::new();
+    let mut pending = vec![PathBuf::new()];
     while let Some(parent) = pending.pop() {
         for found in fs::read_dir(root.join(&parent))? {
             if entries.len() == MAX_ENTRIES {
@@ -64,7 +65,8 @@ pub(super) fn size(entries: &[Entry]) -> DataSize {
 pub(super) fn used_blocks(file: &File, visit: &mut dyn FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
     let length = file.metadata()?.len();
     let zeros = vec![0; length.min(BLOCK as u64) as usize];
-    let (mut buffer, mut offset) = (zeros.clone(), 0);
+    let mut buffer = zeros.clone();
+    let mut offset = 0;
     while offset < length {
         match lseek(file, offset as libc::off_t, Whence::SeekData) {
             Ok(data) => offset = data as u64 - data as u64 % BLOCK as u64,

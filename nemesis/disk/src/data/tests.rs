@@ -9,7 +9,8 @@ use super::*;
 /// A node's folder. Its data has a padded log, and three kinds of link to `outside/secret.log`.
 fn node() -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
-    let (data, outside) = (folder.path().join("data"), folder.path().join("outside"));
+    let data = folder.path().join("data");
+    let outside = folder.path().join("outside");
     fs::create_dir_all(data.join("wal")).unwrap();
     fs::create_dir(&outside).unwrap();
     fs::write(folder.path().join(PREPARED_MARKER), "").unwrap();

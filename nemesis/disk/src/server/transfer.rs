@@ -24,9 +24,12 @@ impl<'a> Write<'a> {
         if request.opcode != op::WRITE {
             return Err(Errno::EINVAL);
         }
-        let ([handle, offset], [size, write_flags]) = (request.u64s()?, request.u32s()?);
-        let ([_lock_owner], [flags, _]) = (request.u64s()?, request.u32s()?);
-        let (data, is_writeback) = (request.bytes(size as usize)?, write_flags & WRITE_CACHE != 0);
+        let [handle, offset] = request.u64s()?;
+        let [size, write_flags] = request.u32s()?;
+        let [_lock_owner] = request.u64s()?;
+        let [flags, _] = request.u32s()?;
+        let data = request.bytes(size as usize)?;
+        let is_writeback = write_flags & WRITE_CACHE != 0;
         Ok(Write { handle, offset, data, is_writeback, flags: flags as i32 })
     }
 
@@ -55,11 +58,13 @@ pub(super) fn perform(volume: &mut Volume, mut request: Request<'_>, is_cached: 
     volume.tick(volume.now())?;
     match request.opcode {
         op::READ => {
-            let ([handle, offset], [size]) = (request.u64s()?, request.u32s()?);
+            let [handle, offset] = request.u64s()?;
+            let [size] = request.u32s()?;
             volume.read(inode, handle, offset, size.into()).map(Body)
         }
         op::FSYNC => {
-            let ([handle], [flags]) = (request.u64s()?, request.u32s()?);
+            let [handle] = request.u64s()?;
+            let [flags] = request.u32s()?;
             let sync =
                 SyncRequest { inode, handle: Some(handle), range: WHOLE_FILE, is_data_only: flags & DATA_ONLY != 0 };
             volume.sync_expected(thread, sync).map(|()| Body::default())

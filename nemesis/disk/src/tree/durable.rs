@@ -49,7 +49,8 @@ impl InodeTree {
 
     /// Makes the names in a directory durable.
     pub(crate) fn sync_names_in(&mut self, directory: u64) -> nix::Result<()> {
-        let (mut waiting, mut entries) = (Vec::from_iter(self.changed_in(directory)), Vec::new());
+        let mut waiting = Vec::from_iter(self.changed_in(directory));
+        let mut entries = Vec::new();
         while let Some(entry) = waiting.pop() {
             if let Some(tied) = self.changed.remove(&entry) {
                 waiting.extend(self.prerequisites(&entry, !tied.is_empty()));

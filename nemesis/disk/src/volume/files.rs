@@ -68,7 +68,8 @@ impl Volume {
         self.count(inode, |counters| &mut counters.writes);
         let range = offset..self.check_write(inode, offset..offset.saturating_add(data.len() as u64))?;
         let (content, _) = self.tree.content(inode)?;
-        let (extends_last_block, leaves_gap) = (content.extends_last_block(range.end), offset > content.size());
+        let extends_last_block = content.extends_last_block(range.end);
+        let leaves_gap = offset > content.size();
         self.modify_content(inode, |content, _| {
             content.write(offset, &data[..(range.end - offset) as usize]);
             Ok(())
@@ -147,7 +148,8 @@ impl Volume {
         if mode & !(FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE) != 0 {
             return Err(Errno::EOPNOTSUPP);
         }
-        let (reserves, zeroes) = (mode & FALLOC_FL_PUNCH_HOLE == 0, mode & !FALLOC_FL_KEEP_SIZE != 0);
+        let reserves = mode & FALLOC_FL_PUNCH_HOLE == 0;
+        let zeroes = mode & !FALLOC_FL_KEEP_SIZE != 0;
         self.check_change(inode, if reserves { range.end } else { 0 })?;
         let content = self.tree.file(inode).ok_or(Errno::ENODEV)?;
         // As on ext4, punching past the end frees all of the last page, but no space that is reserved beyond it.

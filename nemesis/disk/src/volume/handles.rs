@@ -72,7 +72,8 @@ impl Volume {
         self.pending.interrupted.clear();
         self.tree.open(inode)?;
         self.handles.set_unnamed(inode, self.tree.inode(inode)?.names == 0);
-        let (file, disk) = (self.tree.inode(inode)?.errors.new_cursor(), self.handles.disk_errors.new_cursor());
+        let file = self.tree.inode(inode)?.errors.new_cursor();
+        let disk = self.handles.disk_errors.new_cursor();
         self.handles.latest += 1;
         self.handles
             .open

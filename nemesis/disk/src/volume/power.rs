@@ -162,7 +162,8 @@ impl Volume {
             let directory = self.tree.directory(inode)?;
             let names: BTreeSet<&OsString> = directory.entries.keys().chain(directory.durable.keys()).collect();
             for name in names.into_iter().filter(|name| !is_probe_name(name)) {
-                let (seen, durable) = (directory.entries.get(name), directory.durable.get(name));
+                let seen = directory.entries.get(name);
+                let durable = directory.durable.get(name);
                 let Some(&child) = seen.or(durable) else { continue };
                 let kind = &self.tree.inode(child)?.kind;
                 let slash = if matches!(kind, InodeKind::Directory(_)) { "/" } else { "" };

@@ -64,7 +64,10 @@ fn assert_nothing_is_stale(root: &Path, context: &str) -> [Status; PATHS.len()] 
 }
 
 pub(crate) fn cached_names_and_attributes_follow_changes_and_power_losses() {
-    let (mut vanished, mut reappeared, mut replaced, mut resized) = (0, 0, 0, 0);
+    let mut vanished = 0;
+    let mut reappeared = 0;
+    let mut replaced = 0;
+    let mut resized = 0;
     for seed in 0..SEEDS {
         let temporary = tempfile::tempdir_in("/dev/shm").unwrap();
         let root = temporary.path().join("data");

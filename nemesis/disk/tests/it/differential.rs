@@ -206,7 +206,8 @@ fn image(directory: &Path) -> io::Result<BTreeMap<String, String>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        let (kind, metadata) = (entry.file_type()?, entry.metadata()?);
+        let kind = entry.file_type()?;
+        let metadata = entry.metadata()?;
         assert_eq!((kind, entry.ino()), (metadata.file_type(), metadata.ino()), "{entry:?}");
         let content = match kind {
             _ if kind.is_dir() => format!("{:?}", image(&entry.path())?),

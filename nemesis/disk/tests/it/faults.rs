@@ -341,7 +341,8 @@ pub(crate) fn a_copy_has_unsynced_data_and_leaves_it_unsynced() {
     let file = writable(&path);
     file.write_all_at(b"also durable", 1 << 20).and_then(|()| file.sync_all()).unwrap();
     file.write_all_at(b"unsynced", (2 << 20) - 3).and_then(|()| file.set_len(4 << 20)).unwrap();
-    let (content, counters) = (fs::read(&path).unwrap(), mounted.disk.counters());
+    let content = fs::read(&path).unwrap();
+    let counters = mounted.disk.counters();
     mounted.disk.set(|conditions| conditions.read_error = true);
     mounted.disk.without_faults(|| change_data(&mounted.root, &DataOperation::Copy(1))).unwrap();
     assert!(fs::read(mounted.root.with_file_name("data.copy-1/data/log")).unwrap() == content);

@@ -106,7 +106,8 @@ fn prepare(is_root: bool) -> Result<(), String> {
 
 /// Puts the process, which must have one thread, into user and mount namespaces of its own.
 fn enter_namespaces() -> Result<(), String> {
-    let (uid, gid) = (nix::unistd::getuid(), nix::unistd::getgid());
+    let uid = nix::unistd::getuid();
+    let gid = nix::unistd::getgid();
     unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS)
         .map_err(|error| format!("can't make user and mount namespaces: {error}"))?;
     let write =

@@ -40,7 +40,8 @@ pub(crate) fn files_are_locked_mapped_and_used_after_their_removal() {
     assert!(File::open(&path).unwrap().try_lock().is_err(), "locks must be exclusive");
     file.write_all(b"hello, disk").unwrap();
     let length = std::num::NonZero::new(4096).unwrap();
-    let (protection, flags) = (ProtFlags::PROT_READ | ProtFlags::PROT_WRITE, MapFlags::MAP_SHARED);
+    let protection = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
+    let flags = MapFlags::MAP_SHARED;
     // SAFETY: a fresh mapping of a file of ours, used below and unmapped once.
     #[expect(unsafe_code, reason = "mappings are raw memory")]
     unsafe {

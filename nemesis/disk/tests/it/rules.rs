@@ -35,7 +35,8 @@ pub(crate) fn each_effect_spares_other_files() {
     ] {
         let mounted = Mounted::new();
         fs::create_dir(mounted.path("deep")).unwrap();
-        let (log, table) = (mounted.durable("deep/a.log", b"old"), mounted.durable("table", b"old"));
+        let log = mounted.durable("deep/a.log", b"old");
+        let table = mounted.durable("table", b"old");
         sync(&mounted.path("deep"));
         mounted.disk.set_rules(&[DiskRule::new(1, effect).on_files("*.log")]).unwrap();
         assert_eq!((append(&log), append(&table)), (result, Ok(())), "{effect:?}");
@@ -54,7 +55,8 @@ pub(crate) fn each_effect_spares_other_files() {
 pub(crate) fn globs_follow_renames_and_combine() {
     let mounted = Mounted::new();
     fs::create_dir(mounted.path("new")).unwrap();
-    let (first, second) = (mounted.durable("new/1", b"old"), mounted.durable("2", &[b'-'; 4095]));
+    let first = mounted.durable("new/1", b"old");
+    let second = mounted.durable("2", &[b'-'; 4095]);
     let rules = [
         DiskRule::new(1, DiskEffect::WriteError).on_files("wal/*"),
         DiskRule::new(2, DiskEffect::NoSpace).on_files("*.snap"),

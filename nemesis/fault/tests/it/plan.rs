@@ -66,7 +66,8 @@ proptest! {
     fn no_more_faults_overlap_than_are_allowed(
         seed in any::<u64>(), overlap in 1u32..5, interval_ms in 200u64..5_000, duration_ms in 50u64..20_000,
     ) {
-        let (interval, duration) = (Duration::from_millis(interval_ms), Duration::from_millis(duration_ms));
+        let interval = Duration::from_millis(interval_ms);
+        let duration = Duration::from_millis(duration_ms);
         let plan = Plan { interval, duration, overlap, ..Plan::default() };
         let total = Duration::from_secs(60);
         let schedule = plan.schedule(Seed(seed), total);

@@ -246,7 +246,8 @@ fn one_way_cuts_only_outgoing_links() {
                 effect: LinkFault::Cut,
                 port: None,
             };
-            let (both, one) = (both.resolve(&view, Seed(2), 1).unwrap(), one.resolve(&view, Seed(2), 1).unwrap());
+            let both = both.resolve(&view, Seed(2), 1).unwrap();
+            let one = one.resolve(&view, Seed(2), 1).unwrap();
             assert_eq!(one.links.len() * 2, both.links.len(), "{}", one.description);
             assert!(
                 one.links.is_subset(&both.links)

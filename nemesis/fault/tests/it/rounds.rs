@@ -14,7 +14,8 @@ fn after(numbers: &[u64]) -> Option<Trigger> {
 }
 
 fn window(delay_s: u64) -> Option<Trigger> {
-    let (delay, event) = (Duration::from_secs(delay_s), Trigger::Operations(1));
+    let delay = Duration::from_secs(delay_s);
+    let event = Trigger::Operations(1);
     Some(Trigger::Within(Box::new(Window { since: None, delay, event, timeout: None })))
 }
 

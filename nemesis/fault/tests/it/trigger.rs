@@ -93,7 +93,8 @@ fn displays_triggers() {
 }
 
 fn timed(number: u64, at: u64, duration: u64, when: Option<Trigger>) -> TimedFault {
-    let (at, duration) = (Duration::from_secs(at), Duration::from_secs(duration));
+    let at = Duration::from_secs(at);
+    let duration = Duration::from_secs(duration);
     TimedFault { when, ..TimedFault::new(number, at, duration, Fault::kill(Selector::One)) }
 }
 
@@ -146,7 +147,8 @@ proptest! {
         let trigger = Trigger::Becomes { node: node.map(|node| name(node).into()), role: ROLES[wanted_role].2, nth };
         let mut watcher = watcher(&[trigger]);
         let mut last: [Option<(usize, u64)>; 3] = [None; 3];
-        let (mut changes, mut fired) = (0, BTreeSet::new());
+        let mut changes = 0;
+        let mut fired = BTreeSet::new();
         for (at, (reporter, role, term)) in reports.into_iter().enumerate() {
             if at == begins {
                 watcher.begin();

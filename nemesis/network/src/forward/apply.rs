@@ -91,8 +91,10 @@ impl Forwarder {
         let is_damaged = damaged.is_some();
         let mut frames = damaged.unwrap_or_else(|| vec![frame.into()]);
         let after = u64::try_from(delivery.after.as_nanos()).unwrap_or(u64::MAX);
-        let (mut waited, mut queued) = (0, 0);
-        let (bytes, mut full) = (wire_size(frame).bytes, None);
+        let mut waited = 0;
+        let mut queued = 0;
+        let bytes = wire_size(frame).bytes;
+        let mut full = None;
         for copy in 0..=u8::from(delivery.twice) {
             let leaves = match rule.active.rule.rate {
                 None => now,

@@ -42,7 +42,8 @@ impl Forwarder {
 
     /// Resets the open connections that the rules select. One on a cut link waits for the next change of the rules.
     pub(super) fn reset_open_connections(&mut self) {
-        let (now, ports) = (monotonic(), self.sockets.len());
+        let now = monotonic();
+        let ports = self.sockets.len();
         let links = |[a, b]: [End; 2]| {
             [a.0 * ports + b.0, b.0 * ports + a.0].map(|link| {
                 (link, FrameRule::new(self.rules[link], &self.flows[link], |port| port == a.1 || port == b.1).active)

@@ -84,7 +84,8 @@ fn fault_rates_match_their_probabilities() {
     let count = |rule: Rule, wanted: fn(FrameAction) -> bool| (0..FRAMES).filter(|n| wanted(action(&rule, *n))).count();
     for share in [0, 1_000, 10_000, 50_000, 250_000, 900_000, ALL] {
         let p = f64::from(share) / f64::from(ALL);
-        let (mean, deviation) = (p * FRAMES as f64, (p * (1.0 - p) * FRAMES as f64).sqrt());
+        let mean = p * FRAMES as f64;
+        let deviation = (p * (1.0 - p) * FRAMES as f64).sqrt();
         let counts = [
             count(Rule { loss: share, ..Rule::OPEN }, |v| v == FrameAction::Drop(DropCause::Loss)),
             count(

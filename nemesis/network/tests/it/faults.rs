@@ -137,7 +137,8 @@ fn large_frames_can_be_damaged_unnoticed() {
 }
 
 fn delays_vary() {
-    let (delay, jitter) = (Duration::from_millis(20), Duration::from_millis(5));
+    let delay = Duration::from_millis(20);
+    let jitter = Duration::from_millis(5);
     let (found, _) = burst("vary", Rule { delay, jitter, shape: DelayDistribution::Uniform, ..Rule::OPEN }, &BURST);
     assert_eq!(found.arrived(), 400);
     let [min, median, max] = [0.0, 0.5, 1.0].map(|share| found.latency(share).expect("the frames have arrived"));

@@ -42,7 +42,8 @@ fn a_connection_is_reset_at_its_byte_limit() {
     for (port, limit, length) in [(7000, 3, 10), (7001, 4097, 9000), (7002, 20_001, 30_000)] {
         links.set_flows(&[(link, &[FlowRule { reset_after: Some(limit as u64), ..FlowRule::default() }])]);
         let (mut client, mut server) = connect(&hosts, port);
-        let (sent, mut received) = ((0..length).map(|at| (at % 251) as u8).collect::<Vec<_>>(), Vec::new());
+        let sent = (0..length).map(|at| (at % 251) as u8).collect::<Vec<_>>();
+        let mut received = Vec::new();
         let at_client = client.write_all(&sent).and_then(|()| client.read_exact(&mut [0])).unwrap_err();
         let at_server = server.read_to_end(&mut received).unwrap_err();
         assert_eq!([at_client.kind(), at_server.kind()], [ErrorKind::ConnectionReset; 2]);

@@ -86,7 +86,8 @@ fn datagrams_pass_and_are_counted() {
     let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
-    let (a, b) = (hosts[0].udp(5000), hosts[1].udp(5000));
+    let a = hosts[0].udp(5000);
+    let b = hosts[1].udp(5000);
     for _ in 0..20 {
         assert!(echoes(&a, &b, hosts[1].address));
     }
@@ -176,7 +177,8 @@ fn a_constant_delay_keeps_the_order() {
     let links = fabric.links();
     let port = ports(&links);
     links.set(port[0], port[1], Rule::delayed(Duration::from_millis(3)));
-    let (a, b) = (hosts[0].udp(5000), hosts[1].udp(5000));
+    let a = hosts[0].udp(5000);
+    let b = hosts[1].udp(5000);
     for i in 0..COUNT {
         a.send_to(&i.to_le_bytes(), (hosts[1].address, 5000)).expect("the route is there");
     }
@@ -192,7 +194,8 @@ fn a_cut_stops_frames_already_held() {
     let fabric = fabric(&hosts, &FabricOptions::default());
     let links = fabric.links();
     let port = ports(&links);
-    let (a, b) = (hosts[0].udp(5000), hosts[1].udp(5000));
+    let a = hosts[0].udp(5000);
+    let b = hosts[1].udp(5000);
     links.set(port[0], port[1], Rule::delayed(Duration::from_millis(200)));
     for _ in 0..5 {
         a.send_to(b"too late", (hosts[1].address, 5000)).expect("the route is there");
@@ -313,7 +316,8 @@ fn a_vanished_host_leaves_the_others_alone() {
     let fabric = fabric(&hosts, &FabricOptions::default());
     let prober = prober(&hosts[..2]);
     let gone = hosts.pop().expect("there are three");
-    let (name, address) = (gone.interface.clone(), gone.address);
+    let name = gone.interface.clone();
+    let address = gone.address;
     drop(gone);
     // The kernel tears namespaces down asynchronously.
     let deadline = Instant::now() + TIMEOUT;
@@ -365,7 +369,8 @@ fn an_idle_fabric_sleeps() {
     let deadline = Instant::now() + TIMEOUT;
     let mut before = switches();
     loop {
-        let (sender, mut buffer) = (hosts[0].udp(5001), [0; 1]);
+        let sender = hosts[0].udp(5001);
+        let mut buffer = [0; 1];
         sender.set_read_timeout(Some(Duration::from_millis(50))).expect("a timeout above zero is fine");
         assert!(sender.recv(&mut buffer).is_err(), "the link is idle");
         let after = switches();

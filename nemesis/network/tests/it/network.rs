@@ -16,7 +16,8 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Moves the process, which must be single-threaded, into new user and network namespaces.
 pub(crate) fn enter_namespaces() -> Result<(), String> {
-    let (uid, gid) = (nix::unistd::getuid(), nix::unistd::getgid());
+    let uid = nix::unistd::getuid();
+    let gid = nix::unistd::getgid();
     unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNET)
         .map_err(|error| format!("can't make user and network namespaces: {error}"))?;
     let write =

@@ -124,7 +124,8 @@ impl FaultScheduler {
             let mut temporary = self.active_faults.iter().map(|active| &active.resolved).filter(|one| !one.permanent);
             temporary.any(|one| one.effect.kind().changes_membership() && one.hosts.contains(node))
         };
-        let (mut whole, returning) = (view.clone(), view.absent.iter().filter(|node| will_return(node)));
+        let mut whole = view.clone();
+        let returning = view.absent.iter().filter(|node| will_return(node));
         whole.nodes.extend(returning.cloned());
         whole.absent.retain(|node| !will_return(node));
         whole.down.clear();

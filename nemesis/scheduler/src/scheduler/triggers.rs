@@ -117,7 +117,8 @@ impl FaultScheduler {
             }
             planned.trigger_node = node;
             if let Some(node) = node.filter(|_| is_precise(&planned.timed)) {
-                let (node, value) = (self.nodes[node].clone(), Value::Int(number.try_into().unwrap_or(i64::MAX)));
+                let node = self.nodes[node].clone();
+                let value = Value::Int(number.try_into().unwrap_or(i64::MAX));
                 commands.push(FaultCommand::Details(Fact { node, what: TRIGGERS_FAULT.into(), value }));
             }
             commands.extend(self.schedule_injection(index, now));
@@ -128,7 +129,8 @@ impl FaultScheduler {
     /// Starts the delay of a fault's window.
     pub(super) fn schedule_opening(&mut self, index: usize, since: u64) -> Option<FaultCommand> {
         let planned = &mut self.planned[index];
-        let (number, delay) = (planned.timed.number, planned.timed.when.as_ref()?.window()?.delay);
+        let number = planned.timed.number;
+        let delay = planned.timed.when.as_ref()?.window()?.delay;
         let at = since.saturating_add(nanos(delay));
         planned.state = ScheduleState::Opening(at);
         Some(FaultCommand::Wait { at, timer: FaultTimer::Open { number, at } })
@@ -162,7 +164,8 @@ impl FaultScheduler {
     fn trap(&self, number: u64, trigger: &Trigger) -> Option<FaultCommand> {
         let Trigger::Program { node, event, caller, nth } = trigger else { return None };
         let nodes = node.clone().map_or_else(|| self.nodes.clone(), |node| vec![node]);
-        let (event, caller) = (Box::new(event.clone()), caller.as_deref().map(Box::from));
+        let event = Box::new(event.clone());
+        let caller = caller.as_deref().map(Box::from);
         Some(FaultCommand::SetTrap { number, nodes, event, caller, nth: *nth })
     }
 

@@ -121,7 +121,8 @@ impl FaultScheduler {
         let failed_repairs = if has_crashed_again { self.unscheduled.failed_repairs[node] + 1 } else { 0 };
         self.unscheduled.failed_repairs[node] = failed_repairs.min(MAX_DOUBLINGS);
         let mut commands = self.end_outage(node, excused, "the node exited again".into());
-        let (fault, kind) = (self.unscheduled.next(), cause.kind());
+        let fault = self.unscheduled.next();
+        let kind = cause.kind();
         self.unscheduled.outage[node] = Some((fault, kind));
         let name = &self.nodes[node];
         let (description, (observation, verified), exit) = match cause {
@@ -206,7 +207,8 @@ impl FaultScheduler {
         stage: Stage,
         description: String,
     ) -> FaultCommand {
-        let (kind, hosts) = (SmolStr::new_static(kind), vec![self.nodes[node].clone()]);
+        let kind = SmolStr::new_static(kind);
+        let hosts = vec![self.nodes[node].clone()];
         FaultCommand::Fault(FaultEvent { fault, stage, kind, what: description, hosts, links: Vec::new() })
     }
 

@@ -58,7 +58,9 @@ pub(crate) fn holds_down(resolved: &ResolvedFault) -> bool {
 impl FakeDriver {
     pub(crate) fn new(faults: Vec<TimedFault>, seed: u64, heal_first: Option<usize>) -> FakeDriver {
         let names = |letter: &str, count| (1..=count).map(|n| format!("{letter}{n}").into()).collect::<Vec<Host>>();
-        let (nodes, clients, seed) = (names("n", 5), names("c", 2), Seed(seed));
+        let nodes = names("n", 5);
+        let clients = names("c", 2);
+        let seed = Seed(seed);
         let schedule = faults.clone();
         let config = RunConfig {
             nodes: nodes.clone(),
@@ -97,8 +99,11 @@ impl FakeDriver {
     }
 
     pub(crate) fn heal_first(&mut self, first: usize) {
-        let (nodes, clients, schedule) = (self.nodes.clone(), self.clients.clone(), self.faults.clone());
-        let (seed, heal_first) = (self.seed, Some(first));
+        let nodes = self.nodes.clone();
+        let clients = self.clients.clone();
+        let schedule = self.faults.clone();
+        let seed = self.seed;
+        let heal_first = Some(first);
         let config = RunConfig { nodes, clients, schedule, seed, heal_first, ..RunConfig::default() };
         self.scheduler = FaultScheduler::new(&config);
     }

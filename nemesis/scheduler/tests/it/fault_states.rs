@@ -247,7 +247,8 @@ fn planned_fault_waits_for_candidates_to_heal() {
     let hit = |driver: &FakeDriver| {
         driver.actions.iter().any(|action| matches!(action, DriverAction::Applied { number: 2, .. }))
     };
-    let (pause, crash) = (Fault::pause(Selector::One), Fault::kill(Selector::One));
+    let pause = Fault::pause(Selector::One);
+    let crash = Fault::kill(Selector::One);
     let given_up = [(2, "pause: not injected: all eligible hosts are already down")];
 
     let waited = run(Leeway::Time, pause.clone(), 10);
@@ -333,10 +334,8 @@ fn history_agrees_on_which_faults_take_nodes_down() {
             .any(|effect| matches!(effect, Effect::Hosts(host_fault) if host_fault.takes_down()));
         assert_eq!(takes_down(kind.name()), down || matches!(kind, Kind::Wipe | Kind::Restore), "{kind}");
     }
-    let (exit, halt) = (
-        OutageCause::Exit(String::new(), Ending::Exited(1).into()),
-        OutageCause::Halt(String::new(), Ending::Exited(1).into()),
-    );
+    let exit = OutageCause::Exit(String::new(), Ending::Exited(1).into());
+    let halt = OutageCause::Halt(String::new(), Ending::Exited(1).into());
     for departure in [OutageCause::Fenced { by: 0, gone: true }, exit, halt] {
         assert!(takes_down(departure.kind()), "{departure:?}");
     }

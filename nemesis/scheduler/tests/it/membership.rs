@@ -25,7 +25,10 @@ fn scheduler(schedule: Vec<TimedFault>) -> FaultScheduler {
 
 /// Executes commands and timers until none is left, and returns the fault events.
 fn drive(scheduler: &mut FaultScheduler, commands: Vec<FaultCommand>) -> Vec<FaultEvent> {
-    let (mut commands, mut timers, mut events, mut now) = (VecDeque::from(commands), BTreeSet::new(), Vec::new(), 0);
+    let mut commands = VecDeque::from(commands);
+    let mut timers = BTreeSet::new();
+    let mut events = Vec::new();
+    let mut now = 0;
     let snapshot = ClusterSnapshot { nodes: vec![NodeSnapshot { is_up: true, leader_term: Some(1) }; 4], holder: None };
     let findings = FaultFindings { confirmed: vec!["done".into()], ..FaultFindings::default() };
     for _ in 0..1_000_000 {

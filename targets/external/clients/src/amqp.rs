@@ -117,7 +117,8 @@ impl Session for Amqp {
         }
         let args = command(call.template(call.op)?, call.op).map_err(Failure::unsendable)?;
         let body = render("{value}", call.op, &verbatim).map_err(Failure::unsendable)?;
-        let (verb, queue) = (args[0].as_str(), args[1].as_str());
+        let verb = args[0].as_str();
+        let queue = args[1].as_str();
         call.log_request(args.join(" "));
         self.declare(queue, args.get(2)).await?;
         call.may_take_effect = true;

@@ -80,7 +80,9 @@ pub fn bson(input: &[u8]) -> bool {
 
 /// Plays the greeting and the replies of a MySQL server.
 pub fn mysql(input: &[u8]) -> bool {
-    let (nodes, address, login) = (&Nodes::new([]), ([127, 0, 0, 1], 0).into(), "user=me password=secret");
+    let nodes = &Nodes::new([]);
+    let address = ([127, 0, 0, 1], 0).into();
+    let login = "user=me password=secret";
     let endpoint = Endpoint { node: 0, address, nodes, login, tls: None, sentinel: None, keepalive: false };
     let templates = ["SELECT v", "UPDATE r", "UPDATE r; SELECT 1", "SELECT v", "CALL balances()", "SELECT count(*)"];
     play(input, async |stream| Mysql::start(stream, &endpoint).await, templates.map(String::from))
@@ -123,7 +125,8 @@ mod tests {
             let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/corpus").join(corpus);
             let mut successes = 0;
             for file in directory.read_dir().unwrap().map(Result::unwrap) {
-                let (name, input) = (file.file_name().into_string().unwrap(), std::fs::read(file.path()).unwrap());
+                let name = file.file_name().into_string().unwrap();
+                let input = std::fs::read(file.path()).unwrap();
                 let succeeded = entry(&input);
                 // Inputs that a fuzzer adds have other names, and no expected result.
                 if name.starts_with("ok-") {

@@ -148,7 +148,8 @@ impl ClientPrograms {
     pub(crate) async fn invoke(&self, origin: RequestOrigin, op: &Op, node: usize) -> ClientReply {
         let owner = lock_owner(op, origin.client);
         let holder = self.holders.lock().extract_if(.., |one| Some(one.owner) == owner && one.lock == op.key).next();
-        let (node, was_holding) = (holder.as_ref().map_or(node, |holder| holder.node), holder.is_some());
+        let node = holder.as_ref().map_or(node, |holder| holder.node);
+        let was_holding = holder.is_some();
         let Some(pool) = self.nodes.get(node) else { return ClientReply::failed("no-such-node") };
         let subscriber = Poll::from_op(op).map(|poll| poll.subscriber);
         let idle = match subscriber.map(|subscriber| self.subscribers.lock().remove(&subscriber)) {
@@ -157,7 +158,8 @@ impl ClientPrograms {
             Some(own) => own.map(|(program, _)| program),
             None => holder.map(|holder| holder.program).or_else(|| pool.idle.lock().pop()),
         };
-        let (new, began) = (idle.is_none(), Instant::now());
+        let new = idle.is_none();
+        let began = Instant::now();
         let mut program = match idle.map_or_else(|| pool.start(), Ok) {
             Ok(program) => program,
             Err(e) => {
@@ -337,7 +339,8 @@ mod tests {
         done"#;
         let command = vec!["sh".into(), "-c".into(), script.into()];
         let programs = ClientPrograms::new(vec![(command, Vec::new())], vec!["n1".into()], Duration::from_secs(20));
-        let (lease, token) = (("lease-ms", Value::Int(1_000)), ("token", Value::Int(1)));
+        let lease = ("lease-ms", Value::Int(1_000));
+        let token = ("token", Value::Int(1));
         for (client, function, value, expected) in [
             (1, Function::Acquire, Value::record([lease.clone()]), Disposition::Ok),
             (2, Function::Acquire, Value::record([lease.clone()]), Disposition::Fail),

@@ -260,7 +260,8 @@ impl Nats {
         };
         let name = consumer["name"].as_str().ok_or_else(protocol_error)?;
         let count = consumer["num_pending"].as_u64().ok_or_else(protocol_error)?;
-        let (mut all, mut budget) = (Vec::new(), Budget::new());
+        let mut all = Vec::new();
+        let mut budget = Budget::new();
         if count > 0 {
             let batch = json!({"batch": count, "no_wait": true}).to_string();
             self.send(&format!("$JS.API.CONSUMER.MSG.NEXT.{stream}.{name}"), "", batch.as_bytes()).await?;

@@ -133,7 +133,8 @@ pub(crate) fn is_conditional(op: &Op) -> bool {
 fn check_effect(op: &Op, effect: Effect) -> Result<(), Failure> {
     let conditional = is_conditional(op);
     // Adding a present element to a set, or removing an absent one, succeeds without a change.
-    let (adds, removes) = (op.f == Function::Add && op.key.is_some(), matches!(op.name(), "remove" | "delete"));
+    let adds = op.f == Function::Add && op.key.is_some();
+    let removes = matches!(op.name(), "remove" | "delete");
     let changes_value = op.f == Function::Cas && op.value.as_sequence().is_some_and(|pair| pair.first() != pair.last());
     match effect {
         Effect::Applied => Ok(()),

@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn values_of_varied_sizes_are_restored() {
-        let (padding, mut sizes) = (Padding(Some((32, 4_000))), Vec::new());
+        let padding = Padding(Some((32, 4_000)));
+        let mut sizes = Vec::new();
         for number in 0..100 {
             let mut value = padding.pad(&Op::on(Function::Write, "r0", number)).value.clone();
             sizes.push(value.as_text().unwrap().len());

@@ -72,7 +72,8 @@ fn closing_brace(text: &str) -> Option<usize> {
 
 /// The words of a command. Quotes keep words together, as they do in `redis-cli`.
 pub(crate) fn words(statement: &str) -> Result<Vec<String>, String> {
-    let (mut words, mut rest) = (Vec::new(), statement.trim_start());
+    let mut words = Vec::new();
+    let mut rest = statement.trim_start();
     while let Some(first) = rest.chars().next() {
         let (word, after) = match first {
             '"' | '\'' => quoted(&rest[1..], first).ok_or_else(|| format!("{rest:?} has no closing quote"))?,

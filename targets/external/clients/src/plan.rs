@@ -352,7 +352,8 @@ impl Planner<'_> {
     fn config<T>(&self, templates: Vec<(String, T)>) -> SettingResult<Config<T>> {
         let mut seen = Vec::new();
         for (name, _) in &templates {
-            let (declared, path) = (operations::split(name), format!("client.{}.{name}", self.kind));
+            let declared = operations::split(name);
+            let path = format!("client.{}.{name}", self.kind);
             operations::check(name, self.kind).map_err(|(reason, remedy)| invalid(&path, reason).suggest(remedy))?;
             if seen.contains(&declared) {
                 return Err(invalid(&path, format_args!("`{}` is declared twice", declared.1)));

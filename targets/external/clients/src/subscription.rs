@@ -93,7 +93,8 @@ impl Subscription {
     /// Merges the buffered messages, after waiting up to `wait` for the first.
     async fn collect(&mut self, wait: Duration) -> Result<Message, Failure> {
         self.deferred.take().map_or(Ok(()), Err)?;
-        let (mut messages, mut merged) = (Vec::new(), Message::default());
+        let mut messages = Vec::new();
+        let mut merged = Message::default();
         if timeout(wait, self.messages.recv_many(&mut messages, MAX_MESSAGES)).await == Ok(0) {
             return Err(disconnected("the server ended the subscription"));
         }

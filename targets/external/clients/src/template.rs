@@ -47,7 +47,8 @@ pub(crate) fn verbatim(argument: &Argument, _: Context<'_>) -> Result<String, St
 
 /// Inside a JSON string an argument is its content, and elsewhere it is a JSON value.
 pub(crate) fn json_content(argument: &Argument, context: Context<'_>) -> Result<String, String> {
-    let (mut characters, mut in_string) = (context.before.chars(), false);
+    let mut characters = context.before.chars();
+    let mut in_string = false;
     while let Some(c) = characters.next() {
         match c {
             '\\' => drop(characters.next()),

@@ -246,7 +246,8 @@ mod tests {
 
     #[test]
     fn replies_are_decoded_by_the_expected_result() {
-        let (keyed, unkeyed) = (Op::on(Function::Read, "k", Value::Nil), Op::new(Function::Read, Value::Nil));
+        let keyed = Op::on(Function::Read, "k", Value::Nil);
+        let unkeyed = Op::new(Function::Read, Value::Nil);
         let contains = Op::on(Function::other("contains"), "k", 1);
         for (workload, op, reply, expected) in [
             ("register", &keyed, r#""[1]""#, Some(r#""[1]""#)),

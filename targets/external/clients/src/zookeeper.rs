@@ -262,7 +262,8 @@ mod tests {
     fn server(folder: &Path) -> Server {
         Server::start(|port| {
             let config = folder.join("zoo.cfg");
-            let (data, port) = (folder.display(), port.to_string());
+            let data = folder.display();
+            let port = port.to_string();
             let lines = format!(
                 "tickTime=50\ndataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"
             );

@@ -123,7 +123,8 @@ impl ComposeLayout {
 
         let mut groups: Vec<(Group, Vec<Node>)> = vec![(Group { option: None, ..Group::servers(0) }, Vec::new())];
         for at in serving.iter().copied().chain((0..services.len()).filter(|at| !serving.contains(at))) {
-            let (service, serves) = (&services[at], serving.contains(&at));
+            let service = &services[at];
+            let serves = serving.contains(&at);
             let prefix = SmolStr::from(if serves && has_client {
                 SERVER_PREFIX.into()
             } else {

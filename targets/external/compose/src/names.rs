@@ -60,7 +60,8 @@ pub(crate) fn warnings(layout: &ComposeLayout) -> Vec<String> {
 
 /// The names that Docker's DNS resolves to a node in one network.
 fn declared(layout: &ComposeLayout, node: usize, attachment: &Attachment) -> Vec<String> {
-    let (service, replica) = (layout.service(node), layout.nodes[node].replica);
+    let service = layout.service(node);
+    let replica = layout.nodes[node].replica;
     // The spelling of Compose 1, which older files rely on.
     let legacy = format!("{}_{}_{replica}", layout.project_name, service.name);
     let mut names = Vec::from_iter(service.network.hostname.clone());

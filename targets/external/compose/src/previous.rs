@@ -43,7 +43,8 @@ pub(crate) fn add(current: &mut Node, request: &Request, origin: &Origin) -> Res
     }
     let mut has_changes = false;
     for entry in old.entries() {
-        let (name, mut service) = (&entry.key, entry.value.clone());
+        let name = &entry.key;
+        let mut service = entry.value.clone();
         match new.get(name) {
             Some(same) if yaml::escaped(same) == yaml::escaped(&service) => continue,
             Some(_) => {}

@@ -113,7 +113,8 @@ impl Proxy {
 
     /// The backend rewrites its file when a fault gives a node a new address.
     fn current_address(&self) -> Option<IpAddr> {
-        let (node, mut file) = (self.forward.node.as_deref()?, &*self.names);
+        let node = self.forward.node.as_deref()?;
+        let mut file = &*self.names;
         file.rewind().ok()?;
         let text = io::read_to_string(file).ok()?;
         let line = text.lines().find(|line| line.split(' ').nth(1) == Some(node))?;
@@ -132,7 +133,8 @@ impl Proxy {
 
     /// A datagram that cannot be relayed is lost, as on any network.
     async fn serve_datagrams(self, published: Arc<UdpSocket>) {
-        let (mut buffer, mut senders) = (vec![0; MAX_DATAGRAM_BYTES], VecDeque::<Sender>::new());
+        let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
+        let mut senders = VecDeque::<Sender>::new();
         loop {
             let Ok((length, address)) = published.recv_from(&mut buffer).await else { continue };
             let socket = match senders.iter().find(|sender| sender.address == address) {

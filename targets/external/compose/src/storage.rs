@@ -138,7 +138,8 @@ pub(crate) fn prepare(
     generated: &[Mount],
     disk: &Path,
 ) -> Result<Vec<Mounted>, String> {
-    let (usages, own) = (usages(layout), &layout.service(node).mounts);
+    let usages = usages(layout);
+    let own = &layout.service(node).mounts;
     let generated = generated.iter().filter(|mount| own.iter().all(|other| other.target != mount.target));
     let archives = disk.parent().unwrap_or(disk).join("mounts");
     let mut mounts = Vec::new();

@@ -111,7 +111,8 @@ impl NodeLauncher for Compose {
     fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String> {
         let mut layout = ComposeLayout::runnable(options)?;
         layout.release = if state.is_previous_release { Release::Previous } else { Release::Current };
-        let (node, service) = (&layout.nodes[placement.node], layout.service(placement.node));
+        let node = &layout.nodes[placement.node];
+        let service = layout.service(placement.node);
         let directory = placement.data.parent().unwrap_or(placement.data);
         let hosts = names::advertised(&layout, placement.hosts.nodes);
         let generated = names::files(&layout, &hosts, placement.node);
@@ -240,7 +241,8 @@ impl ClientLauncher for Compose {
             .then(|| clients_with_ports(&layout.options, &names::advertised(&layout, hosts.nodes), &ports));
         let mut clients = clients.transpose().map_err(|problem| problem.message)?;
         clients.iter_mut().for_each(|clients| clients.workloads = workloads.into());
-        let (routes, names) = (names::routes(&layout, hosts.nodes, None), names::client_hosts(&layout, hosts.nodes));
+        let routes = names::routes(&layout, hosts.nodes, None);
+        let names = names::client_hosts(&layout, hosts.nodes);
         let published = published::plan(&layout, &names::advertised(&layout, hosts.nodes));
         to_json(ClientHost { routes, names, published, clients: to_json(clients)? })
     }
@@ -347,13 +349,15 @@ fn readiness(layout: &ComposeLayout, index: usize) -> Readiness {
 }
 
 fn placeholders<'a>(layout: &'a ComposeLayout, nodes: &'a [(Host, Ipv4Addr)], node: usize) -> NodePlaceholders<'a> {
-    let (here, port) = (layout.options.text("here"), layout.nodes.get(node).and_then(|node| node.port));
+    let here = layout.options.text("here");
+    let port = layout.nodes.get(node).and_then(|node| node.port);
     NodePlaceholders { nodes, node, here, port, directories: None, membership: None, addressing: Addressing::Numeric }
 }
 
 /// How the role of a serving node is observed.
 fn role(layout: &ComposeLayout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Result<Option<RoleProbe>, String> {
-    let (options, own) = (&layout.options, &layout.nodes[node]);
+    let options = &layout.options;
+    let own = &layout.nodes[node];
     let placeholders = placeholders(layout, nodes, node);
     let role_options = options.group("role").filter(|_| own.serves);
     role_options

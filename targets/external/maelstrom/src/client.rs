@@ -59,7 +59,8 @@ fn open_links(config: &ClientConfig, pending: &Pending) -> io::Result<()> {
     let requests = Arc::new(Mailbox::new(*latency, Seed(local as u64)));
     let mut links = HashMap::new();
     for (node, name) in names.iter().enumerate() {
-        let (pending, requests) = (pending.clone(), requests.clone());
+        let pending = pending.clone();
+        let requests = requests.clone();
         let deliver = move |line: &str| match Message::parse(line) {
             Ok(message) if is_service(&message.dest) => drop(requests.push(line.to_owned(), true)),
             Ok(message) => dispatch(&pending, message),
@@ -108,7 +109,8 @@ impl Client {
         deadline: Instant,
     ) -> Result<Json, ClientReply> {
         request.body["msg_id"] = id.into();
-        let (key, (sender, reply)) = ((request.src.clone(), id), oneshot::channel());
+        let key = (request.src.clone(), id);
+        let (sender, reply) = oneshot::channel();
         self.pending.lock().insert(key.clone(), sender);
         let until_closed = async {
             connection.get_mut().write_all(request.line().as_bytes()).await?;

@@ -53,7 +53,8 @@ impl<'a> Datagram<'a> {
         let (index, rest) = rest.split_first_chunk()?;
         let (count, rest) = rest.split_first_chunk()?;
         let (flag, payload) = rest.split_first()?;
-        let (index, count) = (u32::from_be_bytes(*index), u32::from_be_bytes(*count));
+        let index = u32::from_be_bytes(*index);
+        let count = u32::from_be_bytes(*count);
         (index < count).then_some(Datagram::Data { sequence, index, count, wants_ack: *flag != 0, payload })
     }
 }
@@ -144,7 +145,9 @@ mod tests {
 
     #[test]
     fn a_full_window_waits_for_an_ack_and_drains_quickly_if_none_comes() {
-        let (mut window, start, size) = (Window::default(), Instant::now(), WINDOW as u64);
+        let mut window = Window::default();
+        let start = Instant::now();
+        let size = WINDOW as u64;
         let fill = |window: &mut Window, from: u64, now| (from..from + size).all(|n| window.admit(n, now).is_ok());
         assert!(fill(&mut window, 0, start));
         assert_eq!(window.admit(size, start), Err(start + ACK_TIMEOUT));

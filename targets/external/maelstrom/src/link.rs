@@ -130,7 +130,8 @@ impl Shared {
     }
 
     async fn receive_all(self: Arc<Self>, deliver: impl Fn(&str)) {
-        let (mut buffer, mut reassembly) = (vec![0; 2 * MAX_PAYLOAD], Reassembly::default());
+        let mut buffer = vec![0; 2 * MAX_PAYLOAD];
+        let mut reassembly = Reassembly::default();
         while let Ok(length) = self.socket.recv(&mut buffer).await {
             self.peer_is_up.store(true, Ordering::Relaxed);
             RECEIVED.fetch_add(1, Ordering::Relaxed);
@@ -168,7 +169,8 @@ pub(crate) fn overflows() -> Option<u64> {
     };
     // The table stays open, because it is polled and system calls are expensive in the simulator.
     static SOCKETS: LazyLock<io::Result<File>> = LazyLock::new(|| File::open("/proc/self/net/udp"));
-    let (mut table, mut page) = (Vec::new(), [0; 4096]);
+    let mut table = Vec::new();
+    let mut page = [0; 4096];
     while let Ok(file) = &*SOCKETS
         && let Ok(length @ 1..) = file.read_at(&mut page, table.len() as u64)
     {
@@ -184,7 +186,8 @@ mod tests {
     #[tokio::test]
     async fn a_burst_larger_than_the_socket_buffer_arrives_whole_and_in_order() {
         let [a, b] = [(); 2].map(|()| std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
-        let (address_a, address_b) = (a.local_addr().unwrap(), b.local_addr().unwrap());
+        let address_a = a.local_addr().unwrap();
+        let address_b = b.local_addr().unwrap();
         let (arrivals, mut arrived) = mpsc::unbounded_channel();
         let sender = Link::over(a, address_b, |_| {}).unwrap();
         let _receiver = Link::over(b, address_a, move |line| arrivals.send(line.to_owned()).unwrap()).unwrap();

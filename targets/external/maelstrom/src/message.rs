@@ -92,7 +92,9 @@ impl Message {
 
     /// The message as a line of JSON, including the newline.
     pub(crate) fn line(&self) -> String {
-        let (src, dest, body) = (json!(self.src), json!(self.dest), &self.body);
+        let src = json!(self.src);
+        let dest = json!(self.dest);
+        let body = &self.body;
         unescape_wide_integers(format!("{{\"src\":{src},\"dest\":{dest},\"body\":{body}}}\n"))
     }
 }

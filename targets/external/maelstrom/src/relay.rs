@@ -232,7 +232,8 @@ impl Relay {
     }
 
     async fn report_counters(self: Arc<Self>) {
-        let (mut reported, mut overflows) = ((0, 0), 0);
+        let mut reported = (0, 0);
+        let mut overflows = 0;
         loop {
             sleep(REPORT_INTERVAL).await;
             let messages = self.messages.load(Ordering::Relaxed);
@@ -289,7 +290,8 @@ impl Relay {
     }
 
     async fn read_stdout(self: Arc<Self>, stdout: pipe::Receiver) {
-        let (mut stdout, mut bytes) = (BufReader::new(stdout), Vec::new());
+        let mut stdout = BufReader::new(stdout);
+        let mut bytes = Vec::new();
         let mut follows_notice = false;
         // A last line without a newline was cut off by the end of the process.
         while let Ok(buffered @ [_, ..]) = stdout.fill_buf().await {

@@ -199,7 +199,8 @@ mod tests {
     #[test]
     fn seq_kv_reads_are_stale_monotonic_and_converge() {
         let mut services = Services::default();
-        let (mut last, mut stale) = (0, 0);
+        let mut last = 0;
+        let mut stale = 0;
         for value in 1..=200 {
             write(&mut services, "n0", "seq-kv", 1, value);
             assert_eq!(read(&mut services, "n0", "seq-kv", 1), Some(value));

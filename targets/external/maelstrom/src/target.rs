@@ -96,7 +96,8 @@ static OPTIONS: &[Opt] = &[
 
 /// The Maelstrom ids of the nodes.
 fn names(options: &Opts) -> Result<Vec<String>, OptionError> {
-    let (given, count) = (options.words("names"), options.integer("nodes") as usize);
+    let given = options.words("names");
+    let count = options.integer("nodes") as usize;
     if given.is_empty() {
         return Ok((0..count).map(|node| format!("n{node}")).collect());
     }

@@ -207,12 +207,14 @@ pub fn check_steps(placeholders: &NodePlaceholders<'_>, options: &Opts) -> Setti
         let changes = [(true, Step::Remove), (has_add, Step::Add), (has_list, Step::List), (has_joined, Step::Joined)];
         steps.extend(changes.into_iter().filter_map(|(declared, step)| declared.then_some(step)));
     }
-    let (node, members) = (placeholders.node, (0..placeholders.nodes.len()).collect());
+    let node = placeholders.node;
+    let members = (0..placeholders.nodes.len()).collect();
     let state = NodeState { members, ..NodeState::default() };
     steps.into_iter().try_for_each(|step| {
         let has_id = membership
             .is_some_and(|plan| plan.has_list && (step == Step::Remove || step == Step::Joined && plan.has_add));
-        let (id, state) = (has_id.then(|| "1".into()), state.clone());
+        let id = has_id.then(|| "1".into());
+        let state = state.clone();
         let request = StepRequest { step, node, host: node, id, state, timeout: Duration::ZERO };
         plan_step(placeholders, options, &request).map(drop)
     })
@@ -220,7 +222,8 @@ pub fn check_steps(placeholders: &NodePlaceholders<'_>, options: &Opts) -> Setti
 
 /// Validates the option `absent`.
 pub(crate) fn check_absent(options: &Opts) -> SettingResult<()> {
-    let (absent, count) = (options.words("absent"), options.integer("nodes"));
+    let absent = options.words("absent");
+    let count = options.integer("nodes");
     for (at, name) in absent.iter().enumerate() {
         let problem = if !(1..=count).any(|index| *name == format!("n{index}")) {
             format!("{name:?} is not one of n1 to n{count}; `nodes` includes the absent nodes")

@@ -35,7 +35,9 @@ pub(crate) struct Collector {
 impl Collector {
     pub(crate) fn new(node: &Host, entry: Entry) -> Collector {
         let source = if entry.is_polled { entry.name.to_string() } else { LOG_SOURCE.into() };
-        let (node, numbers, previous) = (node.clone(), Vec::new(), Vec::new());
+        let node = node.clone();
+        let numbers = Vec::new();
+        let previous = Vec::new();
         Collector { node, source, entry, numbers, previous, has_repeated: false, count: 0 }
     }
 
@@ -74,7 +76,8 @@ impl Collector {
     /// `None` once the limit has been reported.
     fn record(&mut self, values: &Values, text: &str, leads: Option<bool>) -> Option<MonitorReport> {
         self.count = Some(self.count + 1).filter(|count| *count <= MAX_RECORDS + 1)?;
-        let (text, is_dropped) = (&duress_logs::one_line(text, MAX_CHARS), self.count > MAX_RECORDS);
+        let text = &duress_logs::one_line(text, MAX_CHARS);
+        let is_dropped = self.count > MAX_RECORDS;
         let Collector { source, entry, numbers, .. } = self;
         let reading = Reading { source, entry: &entry.name, values, numbers, text, leads, is_dropped };
         Some(MonitorReport::Fact(reading.to_fact(self.node.clone())))
@@ -141,7 +144,8 @@ impl RoleProbe {
         let role = values.get(ROLE)?;
         let leads = self.leads.iter().any(|leading| leading.to_lowercase() == role.to_lowercase());
         let term = values.get(TERM).and_then(|term| term.parse().ok());
-        let (node, role) = (node.clone(), Some(role.clone()));
+        let node = node.clone();
+        let role = Some(role.clone());
         Some(NodeReport { node, role, leads, term, leader: None, index: None, digest: None })
     }
 
@@ -171,7 +175,8 @@ pub(crate) fn line_reader(
         return Ok(None);
     }
     Ok(Some(Box::new(move |line| {
-        let (line, mut messages) = (Line::new(line), Vec::new());
+        let line = Line::new(line);
+        let mut messages = Vec::new();
         for (pattern, collector, role) in &mut entries {
             let Some(values) = pattern.in_line(&line) else { continue };
             let report = role.as_ref().and_then(|role| role.report(&node, &values));

@@ -42,7 +42,8 @@ impl Target for Host {
     }
 
     fn facts(&self, _: &Opts) -> Result<TargetFacts, OptionError> {
-        let (groups, functions) = (vec![Group::servers(1)], vec![CommandKind::Singleton.name()].into());
+        let groups = vec![Group::servers(1)];
+        let functions = vec![CommandKind::Singleton.name()].into();
         Ok(TargetFacts { groups, functions, settle: Duration::ZERO, ..TargetFacts::default() })
     }
 }

@@ -35,9 +35,12 @@ pub(crate) fn command(node: &NodePlan, folder: &Path, exits: &ExitFile) -> Vec<S
         let test = if program.contains('/') { "test -x" } else { "command -v >/dev/null" };
         script += &format!("{test} {} || {{ printf '%s\\n' {message} >&2; exit 127; }}\n", quoted(program));
     }
-    let (incarnation, exits) = (&exits.incarnation, quoted(&exits.path.to_string_lossy()));
+    let incarnation = &exits.incarnation;
+    let exits = quoted(&exits.path.to_string_lossy());
     for (name, program) in &node.sidecars {
-        let (program, log, name) = (line(program), quoted_path(&format!("{name}.log")), quoted(name));
+        let program = line(program);
+        let log = quoted_path(&format!("{name}.log"));
+        let name = quoted(name);
         script += &format!(
             "{{ ({OWN_ASSERTIONS}{name}.log;; esac; exec {program}); echo {incarnation} $? {name} >>{exits}; }} </dev/null >>{log} 2>&1 &\n"
         );

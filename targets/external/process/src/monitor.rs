@@ -179,7 +179,8 @@ impl NodeMonitor {
         let has_roles = self.role.as_ref().is_some_and(|role| role.log_pattern().is_some());
         let entries = self.observations.entries(self.is_role_polled());
         let facts = shard.into_iter().chain(start).chain(entries.iter().map(|entry| entry.to_fact(self.name.clone())));
-        let (facts, has_polls) = (facts.collect(), self.has_polls());
+        let facts = facts.collect();
+        let has_polls = self.has_polls();
         let mut observer = LogObserver::new(facts, line_reader(self.name, self.role, &self.observations)?, has_roles);
         observer.has_polls = has_polls;
         Ok(observer)
@@ -243,7 +244,8 @@ impl NodeMonitor {
         writer: &Mutex<ControlWriter>,
     ) -> io::Result<()> {
         let mut collector = Collector::new(&self.name, self.observations.role_entry(true));
-        let (mut last, mut confirmations) = (None, 0);
+        let mut last = None;
+        let mut confirmations = 0;
         loop {
             let is_last = pacer.is_last();
             let output = prober.probe().await.unwrap_or_default();

@@ -72,7 +72,8 @@ impl Observations {
     /// # Errors
     /// If an entry of `observe` or `invariants` is invalid.
     pub fn plan(placeholders: &NodePlaceholders<'_>, target: &Opts) -> SettingResult<Observations> {
-        let (rules, mut sources) = (rules(target)?, vec![role_values(target)]);
+        let rules = rules(target)?;
+        let mut sources = vec![role_values(target)];
         let mut planned = Observations { role: needed(&rules, &sources[0]), ..Observations::default() };
         planned.is_role_needed = !planned.role.is_empty();
         // A role tells the rules for terms whether the node campaigns.

@@ -57,7 +57,9 @@ fn literal_prefix(pattern: &str) -> &str {
     if ["[]", "[^]", "[:", "#"].iter().any(|unclear| pattern.contains(unclear)) {
         return "";
     }
-    let (mut depth, mut in_class, mut chars) = (0, false, pattern.chars());
+    let mut depth = 0;
+    let mut in_class = false;
+    let mut chars = pattern.chars();
     while let Some(c) = chars.next() {
         match c {
             '\\' => _ = chars.next(),

@@ -208,7 +208,8 @@ pub(crate) fn placeholders<'a>(
     let port = port(admin::entry(options, "groups", group(&nodes[node].0)).unwrap_or(options));
     let membership =
         Some(MembershipPlaceholders { absent: options.words("absent"), members: &state.members, peer: None, id: None });
-    let (here, addressing) = (options.text("here"), Addressing::of(options));
+    let here = options.text("here");
+    let addressing = Addressing::of(options);
     NodePlaceholders { nodes, node, here, port, directories: Some(directories), membership, addressing }
 }
 

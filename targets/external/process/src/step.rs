@@ -145,7 +145,8 @@ async fn run_command(
     prepare(&mut command)?;
     let mut command = tokio::process::Command::from(command);
     let mut child = command.kill_on_drop(true).spawn().map_err(|error| explain_start_error(command.as_std(), error))?;
-    let (stdout, stderr) = (read_output(child.stdout.take()), read_output(child.stderr.take()));
+    let stdout = read_output(child.stdout.take());
+    let stderr = read_output(child.stderr.take());
     let (output, errors, exit) = match tokio::try_join!(stdout, stderr, child.wait()) {
         Ok(ended) => ended,
         Err(e) => return Ok(StepResult::new(StepStatus::NoReply, format!("was killed: {e}"))),

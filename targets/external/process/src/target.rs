@@ -177,8 +177,8 @@ impl NodeLauncher for Exec {
     }
 
     fn preparation(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Option<Program>, String> {
-        let (state, folder) =
-            (initial_state(options, placement.hosts.nodes), placement.data.parent().unwrap_or(placement.data));
+        let state = initial_state(options, placement.hosts.nodes);
+        let folder = placement.data.parent().unwrap_or(placement.data);
         let (data, files) = directories(options, placement, &state);
         let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, &state, (&data, &files));
         let node = plan_node(&placeholders, options, &state, placement)?;

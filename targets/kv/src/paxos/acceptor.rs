@@ -89,7 +89,8 @@ impl Paxos {
 
     /// Accepts `commands` in the promised ballot, in the slots following `accepted`.
     pub(super) fn accept_new(&mut self, commands: Arc<Vec<Command>>, effects: &mut Effects<Self>) {
-        let (ballot, first) = (self.promised, self.accepted + 1);
+        let ballot = self.promised;
+        let first = self.accepted + 1;
         for command in commands.iter() {
             let is_known = |old: &&Entry| self.bug(Bug::ReacceptKeepsOldBallot) && old.command == *command;
             let ballot = self.log.get(self.accepted + 1).filter(is_known).map_or(ballot, |old| old.ballot);
@@ -122,7 +123,8 @@ impl Paxos {
             return;
         }
         let missing_from = self.has_gap.then_some(self.accepted);
-        let (ballot, round) = (self.promised, self.last_round);
+        let ballot = self.promised;
+        let round = self.last_round;
         effects.send(leader, Message::Accepted { ballot, round, through: self.synced, missing_from });
     }
 

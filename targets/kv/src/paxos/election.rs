@@ -116,7 +116,8 @@ impl Paxos {
     /// Sends the current vote request to every peer whose vote is outstanding.
     fn request_votes(&mut self, effects: &mut Effects<Self>) {
         let RoleState::Candidate(Candidate { ballot, stage }) = &self.state else { return };
-        let (ballot, commit) = (*ballot, self.commit());
+        let ballot = *ballot;
+        let commit = self.commit();
         for peer in self.peers() {
             match stage {
                 CampaignStage::PreVote { granted } if !granted.contains(&peer) => {

@@ -124,7 +124,9 @@ impl Paxos {
         let commands = Arc::new(commands);
         let first = self.accepted + 1;
         self.accept_new(commands.clone(), effects);
-        let (last, ballot, commit) = (self.accepted, self.promised, self.commit());
+        let last = self.accepted;
+        let ballot = self.promised;
+        let commit = self.commit();
         let round = self.next_round(now);
         let RoleState::Leader(leader) = &mut self.state else { return };
         leader.batches.push_back(last);
@@ -157,11 +159,14 @@ impl Paxos {
         to: impl Fn(&FollowerProgress) -> bool,
     ) {
         let round = self.next_round(now);
-        let (ballot, commit, commands) = (self.promised, self.commit(), Arc::default());
+        let ballot = self.promised;
+        let commit = self.commit();
+        let commands = Arc::default();
         let RoleState::Leader(leader) = &mut self.state else { return };
         for follower in leader.followers.iter_mut().filter(|follower| to(follower)) {
             follower.sent = now.monotonic;
-            let (first, commands) = (follower.next, Arc::clone(&commands));
+            let first = follower.next;
+            let commands = Arc::clone(&commands);
             effects.send(follower.node, Message::Accept { ballot, round, commit, first, commands });
         }
     }
@@ -184,7 +189,8 @@ impl Paxos {
         // This runs on every acknowledgement and clusters are small, so use a descending insertion sort on the stack.
         let mut values = [own; MAX_NODES];
         for (index, follower) in (1..MAX_NODES).zip(&leader.followers) {
-            let (value, mut at) = (value_of(follower), index);
+            let value = value_of(follower);
+            let mut at = index;
             while at > 0 && values[at - 1] < value {
                 values[at] = values[at - 1];
                 at -= 1;
@@ -203,7 +209,8 @@ impl Paxos {
         now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
-        let (base, last) = (self.log.base(), self.last_proposed());
+        let base = self.log.base();
+        let last = self.last_proposed();
         let retransmit_interval = self.config.heartbeat / 4;
         let Some(follower) = self.record_ack(from, round, now) else { return };
         follower.acked = follower.acked.max(through.min(last));
@@ -260,7 +267,8 @@ impl Paxos {
         }
         let commands = Arc::new(self.log.chunk(next, self.last_proposed(), &self.config));
         let round = self.next_round(now);
-        let (ballot, commit) = (self.promised, self.commit());
+        let ballot = self.promised;
+        let commit = self.commit();
         let RoleState::Leader(leader) = &mut self.state else { return };
         if let Some(follower) = leader.follower(to) {
             follower.next = next + commands.len() as u64;
@@ -357,11 +365,14 @@ impl Paxos {
 
     fn send_read_probe(&mut self, followers: &[NodeId], now: ClockReading, effects: &mut Effects<Self>) {
         let round = self.next_round(now);
-        let (ballot, commit, commands) = (self.promised, self.commit(), Arc::default());
+        let ballot = self.promised;
+        let commit = self.commit();
+        let commands = Arc::default();
         let RoleState::Leader(leader) = &mut self.state else { return };
         for node in followers {
             if let Some(follower) = leader.follower(*node) {
-                let (first, commands) = (follower.next, Arc::clone(&commands));
+                let first = follower.next;
+                let commands = Arc::clone(&commands);
                 effects.send(*node, Message::Accept { ballot, round, commit, first, commands });
             }
         }

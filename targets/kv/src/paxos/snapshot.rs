@@ -29,7 +29,9 @@ pub(super) struct IncomingSnapshot {
 impl Paxos {
     pub(super) fn send_snapshot(&mut self, to: NodeId, now: ClockReading, effects: &mut Effects<Self>) {
         let base = self.log.base();
-        let (index, ballot, round) = (self.commit(), self.promised, self.next_round(now));
+        let index = self.commit();
+        let ballot = self.promised;
+        let round = self.next_round(now);
         let RoleState::Leader(leader) = &mut self.state else { return };
         if leader.outgoing.as_ref().is_none_or(|outgoing| outgoing.index < base) {
             leader.outgoing =
@@ -41,7 +43,9 @@ impl Paxos {
         let from = usize::try_from(received).unwrap_or(usize::MAX).min(outgoing.bytes.len());
         let to_end = (from + self.config.chunk_bytes(|| outgoing.bytes.len())).min(outgoing.bytes.len());
         let bytes = Arc::new(outgoing.bytes[from..to_end].to_vec());
-        let (index, offset, total) = (outgoing.index, from as u64, outgoing.bytes.len() as u64);
+        let index = outgoing.index;
+        let offset = from as u64;
+        let total = outgoing.bytes.len() as u64;
         effects.send(to, Message::Snapshot { ballot, round, index, offset, total, bytes });
     }
 
@@ -109,7 +113,8 @@ impl Paxos {
         } else if let Some(leader) = self.leader
             && self.promise_position <= self.journal.durable_position()
         {
-            let (ballot, round) = (self.promised, self.last_round);
+            let ballot = self.promised;
+            let round = self.last_round;
             effects.send(leader, Message::SnapshotReceived { ballot, round, index, received });
         }
     }

@@ -90,7 +90,8 @@ impl PrimaryBackup {
             }
             self.verified = end;
         }
-        let (view, incarnation) = (self.view, self.incarnation);
+        let view = self.view;
+        let incarnation = self.incarnation;
         let ack =
             |matched| Effect::Send { to: from, message: Message::Ack { view, life: incarnation, matched, probe } };
         // A probe is echoed without waiting for the entries to sync, provided that the incarnation number is durable.
@@ -121,7 +122,8 @@ impl PrimaryBackup {
         chunk: &[u8],
         effects: &mut Effects<Self>,
     ) {
-        let (view, incarnation) = (self.view, self.incarnation);
+        let view = self.view;
+        let incarnation = self.incarnation;
         if position.index <= self.verified && !self.reset {
             let message = Message::Ack { view, life: incarnation, matched: self.verified, probe: 0 };
             return self.journal.when_durable(Effect::Send { to: from, message }, effects);
@@ -153,7 +155,8 @@ impl PrimaryBackup {
     /// Installs the primary's snapshot, keeping later entries if the log matches it. A single rewrite stores both, so
     /// the change is atomic across crashes.
     fn install(&mut self, store: Store, view: u64, effects: &mut Effects<Self>) {
-        let (index, digest) = (store.index(), store.digest());
+        let index = store.index();
+        let digest = store.digest();
         if self.reset || self.bug(Bug::SnapshotReplacesWholeLog) {
             // The applied entries diverge from the primary's log and must be discarded.
             self.log = Log::from_snapshot(store, view);

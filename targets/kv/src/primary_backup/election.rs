@@ -96,7 +96,9 @@ impl PrimaryBackup {
     }
 
     fn request_promises(&mut self, candidacy: Candidacy, now: ClockReading, effects: &mut Effects<Self>) {
-        let (view, firm, position) = (candidacy.view, candidacy.firm, self.log.position());
+        let view = candidacy.view;
+        let firm = candidacy.firm;
+        let position = self.log.position();
         self.candidacy = Some(candidacy);
         for node in self.others() {
             effects.send(node, Message::ViewChange { view, firm, position });

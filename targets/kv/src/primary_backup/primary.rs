@@ -431,12 +431,16 @@ impl PrimaryBackup {
         now: ClockReading,
         effects: &mut Effects<Self>,
     ) {
-        let (view, last, commit) = (self.view, self.log.last(), self.log.applied());
+        let view = self.view;
+        let last = self.log.last();
+        let commit = self.log.applied();
         let previous = Position { view: self.log.view_at(first - 1).unwrap_or(0), index: first - 1 };
         let Some(leading) = &mut self.leading else { return };
         let Some(peer) = leading.peers.get_mut(&to) else { return };
         peer.sent = now.monotonic;
-        let (incarnation, active, probe) = (peer.incarnation, peer.active, leading.probe);
+        let incarnation = peer.incarnation;
+        let active = peer.active;
+        let probe = leading.probe;
         effects.send(to, Message::Append { view, life: incarnation, active, previous, entries, last, commit, probe });
     }
 
@@ -457,7 +461,9 @@ impl PrimaryBackup {
         let size = self.config.chunk_bytes(bytes.len());
         let chunk = bytes.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(size).copied().collect();
         peer.sent = now.monotonic;
-        let (view, position, total) = (self.view, *position, bytes.len() as u64);
+        let view = self.view;
+        let position = *position;
+        let total = bytes.len() as u64;
         effects.send(to, Message::Snapshot { view, position, total, offset, bytes: chunk });
     }
 }

@@ -159,7 +159,9 @@ impl Quorum {
             return;
         }
         if let RoundPhase::Repair { key, tag, value } = &operation.phase {
-            let (key, tag, value) = (key.clone(), *tag, value.clone());
+            let key = key.clone();
+            let tag = *tag;
+            let value = value.clone();
             self.repair(from, &answer, key, tag, value, effects);
         }
         operation.answers.insert(from, answer);

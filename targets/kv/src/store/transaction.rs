@@ -64,7 +64,8 @@ impl Store {
             put(&mut snapshot.entries, key, self.entries.get(key).cloned());
             put(&mut snapshot.lists, key, self.lists.get(key).cloned());
         }
-        let (mut written, mut updated_in_place) = (BTreeSet::new(), BTreeSet::new());
+        let mut written = BTreeSet::new();
+        let mut updated_in_place = BTreeSet::new();
         let mut guarded = BTreeSet::new();
         let mut results = Vec::with_capacity(steps.len());
         for (key, step) in steps {

@@ -86,7 +86,8 @@ impl Target for Paxos {
     fn facts(&self, options: &Opts) -> Result<TargetFacts, OptionError> {
         let nodes = count(options, "nodes");
         let members = nodes - absent(options)?.len() as u16;
-        let (heartbeat, election_timeout) = (options.duration("heartbeat"), options.duration("election_timeout"));
+        let heartbeat = options.duration("heartbeat");
+        let election_timeout = options.duration("election_timeout");
         check_heartbeat(heartbeat, "election_timeout", election_timeout)?;
         let reads = options.choice("reads");
         let lease = options.duration("lease");

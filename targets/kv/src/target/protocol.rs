@@ -174,7 +174,8 @@ fn request(RequestOrigin { client, sequence }: RequestOrigin, op: &Op) -> Option
     }
     // The changes of one node form a session of their own, so that any client can repeat one.
     let change = MembershipChange::from_op(op)?;
-    let (client, sequence) = (ClientId(u64::MAX - u64::from(change.node.0)), Membership::version(change).into());
+    let client = ClientId(u64::MAX - u64::from(change.node.0));
+    let sequence = Membership::version(change).into();
     Some(Request { client, sequence, op: api::Op::Reconfigure(change) })
 }
 

@@ -56,7 +56,9 @@ fn build_cluster(seed: u64, nodes: u16, reads: Reads) -> Cluster<Paxos> {
         // Short timeouts on a lossy network, to cause frequent elections.
         _ => {
             // The lease outlasts the election timeout, so that only the grants make it safe.
-            let (heartbeat, election_timeout, lease) = (milliseconds(10), milliseconds(40), milliseconds(150));
+            let heartbeat = milliseconds(10);
+            let election_timeout = milliseconds(40);
+            let lease = milliseconds(150);
             let short_timeouts = Config { heartbeat, election_timeout, lease, ..config(nodes, seed, reads) };
             (short_timeouts, Settings::lossy(seed, nodes))
         }

@@ -37,7 +37,8 @@ impl Cluster {
 
     /// Delivers messages until none is left. Returns the last response to a client.
     fn settle(&mut self, node: u16, effects: Vec<Effect<Paxos>>) -> Option<Outcome> {
-        let (mut queue, mut outcome) = (VecDeque::from([(node, effects)]), None);
+        let mut queue = VecDeque::from([(node, effects)]);
+        let mut outcome = None;
         for _ in 0..1000 {
             let Some((from, effects)) = queue.pop_front() else { return outcome };
             outcome = answers(&effects).pop().map(|response| response.result).or(outcome);
@@ -136,7 +137,8 @@ fn a_delayed_request_does_not_undo_a_later_change() {
 fn a_leader_sends_nothing_after_a_recovered_stop_sign() {
     let ballot = |round, node| Ballot { round, node: NodeId(node) };
     let mut n2 = Stepper::<Paxos>::new(Config::new(3, Seed(1)), 1);
-    let (round, commands) = (Round::default(), Arc::new(vec![Command::Noop; 3]));
+    let round = Round::default();
+    let commands = Arc::new(vec![Command::Noop; 3]);
     n2.message(0, Message::Accept { ballot: ballot(1, 0), round, commit: 0, first: 1, commands });
     let removal = MembershipChange { node: NodeId(0), generation: 0, add: false };
     let stop = Command::Reconfigure {

@@ -208,7 +208,10 @@ impl SingleNode {
     }
 
     fn start_as(me: NodeId, config: &Config, recovered: Vec<Record>) -> Self {
-        let (now, written, answers, sent) = (Duration::from_secs(1), 0, Vec::new(), Vec::new());
+        let now = Duration::from_secs(1);
+        let written = 0;
+        let answers = Vec::new();
+        let sent = Vec::new();
         let mut driver = SingleNode { node: Paxos::new(config, me), now, written, answers, sent };
         driver.step(Input::Started { recovered });
         driver
@@ -259,7 +262,9 @@ fn no_message_makes_a_node_panic() {
         let ballot = Ballot { round, node: NodeId(Seed(4).decide(&[step, 12]).below(3) as u16) };
         let commands = std::sync::Arc::new(vec![command.clone(); pick(1).min(3) as usize]);
         let sent = Round { number: pick(2), sent: Duration::from_nanos(pick(3)) };
-        let (a, b, c) = (pick(4), pick(5), pick(6));
+        let a = pick(4);
+        let b = pick(5);
+        let c = pick(6);
         let message = match Seed(4).decide(&[step, 13]).below(10) {
             0 => Message::PreVote { ballot, commit: a },
             1 => Message::PreVoted { ballot, highest_round: a, granted: b == 0 },
@@ -404,7 +409,8 @@ fn a_leader_uses_its_lease_no_longer_than_its_clock_allows() {
 fn a_snapshot_is_not_sent_again_for_every_answer() {
     let config = Config { snapshot_every: 4, ..Config::new(3, Seed(1)) };
     let mut leader = SingleNode::start(&config, Vec::new());
-    let (ballot, round) = (Ballot { round: 1, node: N1 }, Round::default());
+    let ballot = Ballot { round: 1, node: N1 };
+    let round = Round::default();
     leader.receive(N2, Message::PreVoted { ballot, highest_round: 0, granted: true });
     leader.receive(N2, Message::Promise { ballot, first: 1, commit: 0, entries: Vec::new() });
     for sequence in 1..=20 {

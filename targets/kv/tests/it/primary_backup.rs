@@ -56,7 +56,8 @@ fn recover(cluster: &mut Cluster<PrimaryBackup>, context: &str) {
 /// Runs four clients under random faults, heals the cluster, waits for availability and reads every key.
 fn run_with_faults(config: Config, settings: Settings, pauses: bool) -> Cluster<PrimaryBackup> {
     let context = format!("seed {}, {config:?}", settings.seed);
-    let (seed, nodes) = (settings.seed, settings.nodes);
+    let seed = settings.seed;
+    let nodes = settings.nodes;
     let mut cluster = Cluster::<PrimaryBackup>::started(config, settings);
     for client in 0..4 {
         let node = NodeId((client % u64::from(nodes)) as u16);

@@ -224,7 +224,8 @@ fn an_old_heartbeat_does_not_reset_a_restarted_backup() {
     let mut n2 = node(1, Failover::Fenced);
     let mut store = Store::default();
     (0..4).for_each(|_| drop(store.apply(&Command::Noop)));
-    let (bytes, position) = (store.to_bytes(), Position { view: 0, index: 4 });
+    let bytes = store.to_bytes();
+    let position = Position { view: 0, index: 4 };
     n2.message(0, Message::Snapshot { view: 0, position, total: bytes.len() as u64, offset: 0, bytes });
     n2.durable();
     n2.restart();
@@ -250,7 +251,8 @@ fn snapshot_resets_diverged_applied_state() {
     assert_eq!(status(&n1).commit_index, 2);
     let mut store = Store::default();
     store.apply(&Command::Noop).expect("a no-op cannot fail");
-    let (bytes, position) = (store.to_bytes(), Position { view: 0, index: 1 });
+    let bytes = store.to_bytes();
+    let position = Position { view: 0, index: 1 };
     n1.message(1, Message::Snapshot { view: 1, position, total: bytes.len() as u64, offset: 0, bytes });
     assert_eq!((status(&n1).commit_index, status(&n1).digest), (1, store.digest()));
     let effects = n1.message(1, append(1, 1, false, position, vec![noop(1)], 2));
@@ -302,7 +304,8 @@ fn arbitrary_message(n: &mut FuzzNumbers) -> Message {
             let index = n.below(4);
             (0..index).for_each(|_| drop(store.apply(&Command::Noop)));
             let bytes = store.to_bytes();
-            let (view, offset) = (n.any(), if n.flag() { 0 } else { n.any() });
+            let view = n.any();
+            let offset = if n.flag() { 0 } else { n.any() };
             let total = if n.flag() { bytes.len() as u64 } else { n.any() };
             Message::Snapshot { view, position: Position { view: n.any(), index }, total, offset, bytes }
         }

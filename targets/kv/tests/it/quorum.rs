@@ -228,7 +228,8 @@ fn check_leases(history: &[Call]) -> Result<usize, String> {
         leases.sort_by_key(|(_, granted, _)| *granted);
         count += leases.len();
         for pair in leases.windows(2) {
-            let ((token, _, until), (next, granted, _)) = (pair[0], pair[1]);
+            let (token, _, until) = pair[0];
+            let (next, granted, _) = pair[1];
             if until > granted {
                 return Err(format!("{token:?} until {until:?} overlaps {next:?} from {granted:?}"));
             }

@@ -158,7 +158,9 @@ fn arbitrary_messages_never_panic() {
 }
 
 fn arbitrary_op(n: &mut FuzzNumbers) -> Op {
-    let (lock, token, lease) = ("l".into(), duress_kv::api::Token(n.any()), Duration::from_nanos(n.any()));
+    let lock = "l".into();
+    let token = duress_kv::api::Token(n.any());
+    let lease = Duration::from_nanos(n.any());
     match n.below(6) {
         0 => Op::Read { key: "k".into() },
         1 => Op::Write { key: "k".into(), value: "v".into() },
@@ -172,7 +174,9 @@ fn arbitrary_op(n: &mut FuzzNumbers) -> Op {
 fn arbitrary_message(n: &mut FuzzNumbers) -> Message {
     let round = |n: &mut FuzzNumbers| RoundId { node: NodeId(n.below(4) as u16), life: n.any(), number: n.any() };
     let tag = |n: &mut FuzzNumbers| Tag { time: n.any(), round: round(n) };
-    let (lock, token, client) = ("l".into(), n.any(), ClientId(n.below(3)));
+    let lock = "l".into();
+    let token = n.any();
+    let client = ClientId(n.below(3));
     let lease = if n.flag() { Duration::MAX } else { Duration::from_millis(n.below(100)) };
     let ask = match n.below(8) {
         0 => Ask::Query { key: "k".into() },

@@ -30,7 +30,8 @@ enum Scheduler {
 
 /// Whether a message would make its receiver advance a decision.
 fn is_decisive(cluster: &Cluster<BenOr>, sent: &InFlight<BenOr>) -> bool {
-    let (mut node, mut effects) = (cluster.nodes[sent.to].clone(), Effects::default());
+    let mut node = cluster.nodes[sent.to].clone();
+    let mut effects = Effects::default();
     let input = Input::Message { from: NodeId(sent.from as u16), message: sent.message.clone() };
     node.step(input, cluster.clock(), &mut effects);
     node.step(Input::Durable { through: u64::MAX }, cluster.clock(), &mut effects);

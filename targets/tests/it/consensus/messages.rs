@@ -41,7 +41,8 @@ fn generals(nodes: usize, traitors: usize, signed: bool, rounds: usize) -> Clust
 
 /// The loyal nodes' decisions for one instance per commander.
 fn loyal_decisions(nodes: usize, traitors: usize, signed: bool, rounds: usize) -> Vec<Vec<Option<i64>>> {
-    let (mut cluster, loyal) = (generals(nodes, traitors, signed, rounds), nodes - traitors);
+    let mut cluster = generals(nodes, traitors, signed, rounds);
+    let loyal = nodes - traitors;
     let run_instance = |number| {
         cluster.propose(&format!("d{number}"), (0..loyal).map(|node| (node, 7)));
         cluster.advance(ROUND * (rounds as u32 + 1));
@@ -125,7 +126,8 @@ fn run_to_decision(cluster: &mut Cluster<Pbft>, instance: &str, loyal: &[usize])
 fn pbft_message_count_matches_paper() {
     // Pre-prepares from the primary, prepares from each backup, and commits from every node.
     for nodes in [4, 7] {
-        let (mut cluster, others) = (pbft(nodes, 0, 1), nodes - 1);
+        let mut cluster = pbft(nodes, 0, 1);
+        let others = nodes - 1;
         cluster.propose("d0", [(0, 7)]);
         assert_eq!(cluster.decisions(), [(0, Some(7))]);
         assert_eq!(cluster.sent.len(), others + others * others + others * (others + 1), "{nodes} nodes");
@@ -145,7 +147,8 @@ fn a_silent_primary_is_replaced() {
 #[test]
 fn pbft_disagrees_only_with_a_third_traitors() {
     let decisions = |nodes: usize, traitors, seed| -> Vec<Vec<Option<i64>>> {
-        let (mut cluster, loyal) = (pbft(nodes, traitors, seed), Vec::from_iter(0..nodes - traitors));
+        let mut cluster = pbft(nodes, traitors, seed);
+        let loyal = Vec::from_iter(0..nodes - traitors);
         (0..nodes).map(|n| run_to_decision(&mut cluster, &format!("d{n}"), &loyal)).collect()
     };
     for (nodes, traitors) in [(4, 1), (5, 1), (7, 2)] {

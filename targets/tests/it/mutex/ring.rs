@@ -32,7 +32,8 @@ fn token_within(ring: &mut Cluster<Ring>, node: usize, lease: u64, wait: u64) ->
 
 #[test]
 fn nodes_acquire_in_turn() {
-    let (mut ring, mut last) = (quick("nodes=3"), 0);
+    let mut ring = quick("nodes=3");
+    let mut last = 0;
     for turn in 0..9 {
         let token = token_within(&mut ring, turn % 3, LEASE, 200).unwrap();
         assert!(token > last, "{token} after {last}");
@@ -136,7 +137,8 @@ proptest! {
         delays in prop::collection::vec(1..80u64, 50..200),
         steps in prop::collection::vec((0..3usize, 1..300u64, any::<bool>()), 10..60),
     ) {
-        let (mut ring, mut requested_at) = (ring("nodes=3", delays, 500), std::collections::BTreeMap::new());
+        let mut ring = ring("nodes=3", delays, 500);
+        let mut requested_at = std::collections::BTreeMap::new();
         for (node, after, pause) in steps {
             if pause {
                 ring.paused = [(node + 1) % 3].into();

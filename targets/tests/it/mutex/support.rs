@@ -57,7 +57,8 @@ impl<S: System> Locks<S> {
     /// Delivers the oldest message on the link that `choice` selects. Returns its sender, receiver and number.
     pub(crate) fn deliver_in_order(&mut self, choice: usize) -> Option<(usize, usize, usize)> {
         let chosen = self.in_flight.get(choice % self.in_flight.len().max(1))?;
-        let (from, to) = (chosen.from, chosen.to);
+        let from = chosen.from;
+        let to = chosen.to;
         let first = self.in_flight.iter().position(|one| (one.from, one.to) == (from, to))?;
         let number = self.in_flight[first].number;
         self.deliver(first, false);

@@ -363,7 +363,8 @@ impl<M: Clone, R, C> Context<M, R, C> {
     /// ends all calls or, if there is none, all requests.
     pub(crate) fn sweep(&mut self, lateness: Option<Duration>) {
         let sweeps = lateness.map_or(1, |late| if late.is_zero() { SWEEPS_PER_RETRANSMISSION } else { u32::MAX });
-        let (mut expired, request_sweeps) = (Vec::new(), if self.calls.is_empty() { sweeps } else { 1 });
+        let mut expired = Vec::new();
+        let request_sweeps = if self.calls.is_empty() { sweeps } else { 1 };
         for (id, call) in self.calls.iter_mut() {
             call.sweeps = call.sweeps.saturating_add(sweeps);
             if call.sweeps > call.max_sweeps {

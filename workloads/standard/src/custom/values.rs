@@ -54,7 +54,8 @@ fn placeholder(name: &str) -> Option<Piece> {
         "slot" => Some(Piece::Slot),
         _ => {
             let (min, max) = name.strip_prefix("random:")?.split_once("..")?;
-            let (min, max) = (min.parse().ok()?, max.parse().ok()?);
+            let min = min.parse().ok()?;
+            let max = max.parse().ok()?;
             (min <= max).then_some(Piece::Random { min, max })
         }
     }

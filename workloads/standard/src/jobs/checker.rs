@@ -112,7 +112,8 @@ impl JobsChecker {
             return;
         };
         // The latest submission among the jobs that have run so far.
-        let (mut latest, mut seen) = (None::<(usize, &Value)>, BTreeSet::new());
+        let mut latest = None::<(usize, &Value)>;
+        let mut seen = BTreeSet::new();
         for id in elements.iter().filter(|id| self.is_ordered && seen.insert(*id)) {
             let job = &queue.jobs[id];
             if let Some((_, later)) =
@@ -187,7 +188,9 @@ impl JobsChecker {
             let kinds = findings.anomalies.iter().filter(|(anomaly, _)| self.allows(**anomaly) == allowed);
             kinds.map(|(anomaly, all)| format!("{} {}", all.len(), anomaly.label())).collect::<Vec<_>>()
         };
-        let (violations, allowed, name) = (counted(false), counted(true), self.name());
+        let violations = counted(false);
+        let allowed = counted(true);
+        let name = self.name();
         let inconclusive = |summary| Report::unknown(name, Class::Inconclusive, summary);
         let mut report = match &findings.doubt {
             _ if !violations.is_empty() => Report::invalid(name, format!("Of {all}: {}.", text::list(&violations, 5))),

@@ -73,7 +73,8 @@ pub(super) fn collect<'r>(run: &'r Run<'_>) -> Result<BTreeMap<Option<&'r Value>
         }
         let mut counts: BTreeMap<&Value, usize> = BTreeMap::new();
         for element in elements {
-            let (job, count) = (queue.jobs.entry(element).or_default(), counts.entry(element).or_default());
+            let job = queue.jobs.entry(element).or_default();
+            let count = counts.entry(element).or_default();
             *count += 1;
             if *count > job.sightings.len() {
                 let is_possible =

@@ -7,7 +7,8 @@ use super::*;
 
 /// A history in which job `n` has the outcome `outcomes[n]`, and the final phase sees these two lists.
 fn history(outcomes: &[Outcome], pending: &[u64], ran: &[u64]) -> Vec<Event> {
-    let (mut kinds, mut processes) = (vec![EventKind::Phase { phase: Phase::Main }], (0..).map(Process));
+    let mut kinds = vec![EventKind::Phase { phase: Phase::Main }];
+    let mut processes = (0..).map(Process);
     let mut perform = |op: Op, outcome, result| {
         let process = processes.next().unwrap();
         let completion = Completion { process, outcome, op: op.clone(), result, error: None, node: None, term: None };

@@ -58,7 +58,8 @@ fn time(moment: Moment) -> Option<Duration> {
 /// Relies on the generator, which has one operation on a key in progress at a time. An error is the index of an operation
 /// without a time or a time to live.
 fn search(operations: &[Operation]) -> Result<Findings, usize> {
-    let (mut leases, mut findings) = (BTreeMap::<&str, Lease>::new(), Findings::default());
+    let mut leases = BTreeMap::<&str, Lease>::new();
+    let mut findings = Findings::default();
     for (index, operation) in operations.iter().enumerate() {
         let Some(key) = operation.op.key_text() else { continue };
         let lease = leases.entry(key).or_default();
@@ -121,7 +122,8 @@ fn may_be_postponed(run: &Run<'_>) -> bool {
 fn explain(run: &Run<'_>, expiry: &EarlyExpiry) -> Vec<String> {
     let [cause, read] = expiry.operations.map(|index| &run.operations[index]);
     let at = |moment: Moment| Time(time(moment).unwrap_or_default().as_nanos() as u64);
-    let (from, to) = (at(cause.invoked), at(read.completed.unwrap_or(read.invoked)));
+    let from = at(cause.invoked);
+    let to = at(read.completed.unwrap_or(read.invoked));
     let first = format!(
         "A read did not find {} with {} of its lease left. The acknowledged `{}` had begun {} earlier.",
         read.op.key_text().map_or("the key", |key| key),

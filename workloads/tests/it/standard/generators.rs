@@ -372,7 +372,8 @@ fn a_queue_is_drained_until_it_is_empty_within_a_bound() {
         generator.next(Slot { index: 0, process: Process(0) }, Duration::ZERO);
     }
     let op = generator.finale()[0].op.clone();
-    let (process, outcome) = (Process(9), Outcome::Ok);
+    let process = Process(9);
+    let outcome = Outcome::Ok;
     let empty = Completion { process, outcome, op, result: Value::Nil, error: None, node: None, term: None };
     assert_eq!(generator.follow_up(0, &empty), None);
     let redelivered = Completion { result: Value::Int(1), ..empty };

@@ -46,10 +46,13 @@ fn verdict(behaviour: Behaviour, seed: Seed) -> String {
     let options = Opts::defaults(workload.options());
     let mut generator =
         workload.generator(&options, &WorkloadSize { concurrency: 1, nodes: 1, time: Duration::ZERO }, seed);
-    let (mut keys, mut events, mut now) = (BTreeMap::new(), Vec::new(), Duration::ZERO);
+    let mut keys = BTreeMap::new();
+    let mut events = Vec::new();
+    let mut now = Duration::ZERO;
     let mut record = |now: Duration, kind| events.push(Event { time: Time(now.as_nanos() as u64), kind });
     for step in 0..600 {
-        let (process, decide) = (Process(step), |topic| seed.decide(&[step, topic]));
+        let process = Process(step);
+        let decide = |topic| seed.decide(&[step, topic]);
         let slot = Slot { index: 0, process };
         let op = match generator.next(slot, now) {
             Next::Op(op) => op,

@@ -49,8 +49,10 @@ fn run(seed: Seed, others: Option<u64>, has_bug: bool) -> String {
     for (name, share) in ["deletes", "compactions", "replays"].into_iter().filter_map(|name| Some((name, others?))) {
         options.set(name, duress_core::plugin::Value::Integer(share)).unwrap();
     }
-    let (mut generator, drop_last_write) = (workload.generator(&options, &size, seed), has_bug && others.is_none());
-    let (mut history, mut log) = (History::default(), Log { compacts_deletions: has_bug, ..Log::default() });
+    let mut generator = workload.generator(&options, &size, seed);
+    let drop_last_write = has_bug && others.is_none();
+    let mut history = History::default();
+    let mut log = Log { compacts_deletions: has_bug, ..Log::default() };
     let slot = |index| Slot { index, process: Process(0) };
     // Each slot's operation in progress, and whether the log has executed it.
     let mut calls = vec![None; SLOTS];

@@ -67,7 +67,9 @@ impl Checker for Detection {
         let mut opinions: BTreeMap<(&str, &str), Opinion> = BTreeMap::new();
         // The detection time, by fault and observer.
         let mut noticed: BTreeMap<(u64, &str), Duration> = BTreeMap::new();
-        let (mut answers, mut mistakes, mut misses) = (0, Vec::new(), Vec::new());
+        let mut answers = 0;
+        let mut mistakes = Vec::new();
+        let mut misses = Vec::new();
         for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
             if operation.op.name() != SUSPECTS {
                 let summary = format!("{} is not supported by {}.", operation.op, self.name());
@@ -78,7 +80,8 @@ impl Checker for Detection {
                 continue;
             };
             let named = operation.result.as_ref().and_then(|names| names.as_sequence()).unwrap_or_default();
-            let (invoked_at, completed_at) = (operation.invoked.time(), completed.time());
+            let invoked_at = operation.invoked.time();
+            let completed_at = completed.time();
             let before = Time(invoked_at.0.saturating_sub(self.within.as_nanos() as u64));
             if hits(by, before, completed_at) {
                 continue;

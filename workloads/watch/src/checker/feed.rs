@@ -138,7 +138,8 @@ impl<'a> Feed<'a> {
         let mut segments = Vec::new();
         // A feed with revisions replays its past. Any other feed starts when the subscription is confirmed.
         let mut current = self.has_revisions.then(|| segment(START, 0));
-        let (mut next, mut previous_host) = (START, None);
+        let mut next = START;
+        let mut previous_host = None;
         for (index, poll, batch) in polls {
             let operation = &operations[index];
             // Without revisions, the client cannot recover events that were in a lost reply or on another client host.

@@ -20,7 +20,8 @@ struct Extent<'a> {
 impl<'a> Extent<'a> {
     fn new(feed: &Feed<'_>, segment: &Segment<'a>) -> Extent<'a> {
         let mut extent = Extent { from: segment.from, since: segment.since, progress: Vec::new() };
-        let (mut revision, mut invoked) = (None, 0);
+        let mut revision = None;
+        let mut invoked = 0;
         for delivery in &segment.deliveries {
             let Some(change) = feed.changes.get(delivery.event.value) else { continue };
             (revision, invoked) = (revision.max(delivery.event.revision), invoked.max(change.invoked));

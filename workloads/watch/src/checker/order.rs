@@ -18,7 +18,8 @@ pub(super) fn check_subscriber(operations: &[Operation], feed: &Feed<'_>, subscr
     // The delivered change whose write was invoked last.
     let mut newest: Option<(&Change, &Delivery<'_>)> = None;
     for delivery in deliveries(feed, subscriber) {
-        let (value, poll) = (delivery.event.value, delivery.poll);
+        let value = delivery.event.value;
+        let poll = delivery.poll;
         let mut add = |anomaly, shown: &[usize], detail: std::fmt::Arguments<'_>| {
             findings.add(anomaly, shown, format_args!("Subscriber {subscriber} received {value}{detail}."));
         };
@@ -82,13 +83,15 @@ pub(super) fn check_agreement(feed: &Feed<'_>, one: usize, other: usize, finding
     for (rank, delivery) in deliveries(feed, other).enumerate() {
         ranks.entry(delivery.event.value).or_insert((rank, delivery.poll));
     }
-    let (mut seen, mut previous) = (BTreeSet::new(), None);
+    let mut seen = BTreeSet::new();
+    let mut previous = None;
     for second in deliveries(feed, one).filter(|delivery| seen.insert(delivery.event.value)) {
         let Some(&(rank, poll)) = ranks.get(second.event.value) else { continue };
         if let Some((first, first_rank, first_poll)) = previous.replace((second, rank, poll))
             && rank < first_rank
         {
-            let (a, b) = (first.event.value, second.event.value);
+            let a = first.event.value;
+            let b = second.event.value;
             findings.add(
                 Anomaly::Reordered,
                 &[first.poll, second.poll, first_poll, poll],

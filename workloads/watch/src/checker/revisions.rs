@@ -49,7 +49,8 @@ fn check_segment(
     let mut received = BTreeMap::new();
     for &Delivery { event, poll } in &segment.events {
         let Some(revision) = event.revision else { return };
-        let (first, highest) = (known[&revision], received.last_key_value().map(|(highest, _)| *highest));
+        let first = known[&revision];
+        let highest = received.last_key_value().map(|(highest, _)| *highest);
         let is_repeated = received.insert(revision, poll).is_some();
         let (anomaly, detail) = match () {
             () if !is_unchecked(event.value) && !is_unchecked(first.event.value) => continue,

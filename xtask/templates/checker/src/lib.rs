@@ -27,7 +27,8 @@ impl Checker for TemplateChecker {
         let mut written: BTreeSet<(Option<&Value>, &Value)> = BTreeSet::new();
         let mut reads = 0;
         for operation in run.operations.iter().filter(|operation| !operation.op.is_probe()) {
-            let (key, value) = (operation.op.key.as_ref(), &operation.op.value);
+            let key = operation.op.key.as_ref();
+            let value = &operation.op.value;
             match (&operation.op.f, value.as_sequence()) {
                 (Function::Read | Function::Get, _) => reads += 1,
                 (Function::Write | Function::Put, _) => drop(written.insert((key, value))),

@@ -7,7 +7,8 @@ use crate::CHECKERS;
 
 /// Checks a write of 1, followed by a read that returns `returned`.
 fn verdict(returned: i64) -> Verdict {
-    let (write, read) = (Op::on(Function::Write, "x", 1), Op::on(Function::Read, "x", Value::Nil));
+    let write = Op::on(Function::Write, "x", 1);
+    let read = Op::on(Function::Read, "x", Value::Nil);
     let mut events = Vec::new();
     for (op, result) in [(write, Value::Nil), (read, Value::Int(returned))] {
         let process = Process(1);

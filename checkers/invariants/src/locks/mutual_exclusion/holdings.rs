@@ -48,7 +48,9 @@ impl LeaseHold {
     pub(super) fn describe(&self, run: &Run<'_>) -> String {
         let operation = &run.operations[self.by];
         let node = operation.node.as_ref().map_or(String::new(), |node| format!(", granted by {node},"));
-        let (client, token, ending) = (text::invoker(operation), self.token, self.describe_end());
+        let client = text::invoker(operation);
+        let token = self.token;
+        let ending = self.describe_end();
         format!("  {client} held token {token}{node} from {} to {}, {ending}.", self.from, self.to)
     }
 
@@ -130,7 +132,8 @@ pub(super) fn holdings(run: &Run<'_>, operations: &[usize]) -> Vec<LeaseHold> {
             LockOp::Access { token, .. } if operation.outcome == Outcome::Ok => match find(token) {
                 Some(grant) => grants[grant].extend(completed, HoldEnd::Access),
                 None => {
-                    let (from, to) = (operation.invoked_at(), completed);
+                    let from = operation.invoked_at();
+                    let to = completed;
                     let holding = LeaseHold {
                         lock: lock.clone(),
                         token,

@@ -142,7 +142,8 @@ impl Checker for MutualExclusion {
             let class = if requested { Class::Unavailable } else { Class::Inconclusive };
             Report::unknown(self.name(), class, "Nothing to check: no lock was ever granted.")
         } else if overlaps.is_empty() {
-            let (grants, locks) = (text::count(grants, "grant"), text::count(locks.len(), "lock"));
+            let grants = text::count(grants, "grant");
+            let locks = text::count(locks.len(), "lock");
             Report::valid(self.name(), format!("Mutual exclusion held for {grants} of {locks}."))
         } else {
             let overlaps = text::count(overlaps.len(), "time");

@@ -153,7 +153,8 @@ impl Revisions {
     /// A call with a lower revision than one that returned before it was invoked.
     fn regression(&self, entries: &[Entry<Arc<Request>, Arc<Response>>]) -> Option<[usize; 2]> {
         let end = |stamped: &RevisionedCall| entries[stamped.call].returned.as_ref().map_or(u64::MAX, |(end, _)| *end);
-        let (mut by_start, mut by_end) = (self.stamped.clone(), self.stamped.clone());
+        let mut by_start = self.stamped.clone();
+        let mut by_end = self.stamped.clone();
         by_start.sort_by_key(|stamped| entries[stamped.call].invoked);
         by_end.sort_by_key(end);
         let mut ended = by_end.into_iter().peekable();

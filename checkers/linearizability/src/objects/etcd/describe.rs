@@ -15,7 +15,8 @@ pub(super) fn operation(operation: &Operation) -> Option<String> {
         Some(output) => response(&wire::response(&request, output).ok()?),
         None => "unknown".into(),
     };
-    let (client, call) = (operation.process.0, operation.invoked.time_ns?);
+    let client = operation.process.0;
+    let call = operation.invoked.time_ns?;
     Some(format!("client {client}, called at {call}: {} -> {result}", self::request(&request)))
 }
 

@@ -32,7 +32,8 @@ fn put(value: &str, revision: i64) -> Exchange {
 /// A read of the prefix `k` at the revision `at`. `found` is the value and its revision.
 fn get(at: i64, found: Option<(&str, i64)>, revision: i64) -> Exchange {
     let pair = |(value, written)| format!(r#"{{"Key":"k","Value":{{"Value":"{value}"}},"ModRevision":{written}}}"#);
-    let (pairs, count) = (found.map(pair).unwrap_or_default(), usize::from(found.is_some()));
+    let pairs = found.map(pair).unwrap_or_default();
+    let count = usize::from(found.is_some());
     (
         format!(r#""Type":"range","Range":{{"Start":"k","End":"l","Limit":0,"Revision":{at}}},"Txn":null"#),
         format!(r#""Range":{{"KVs":[{pairs}],"Count":{count}}},"Revision":{revision},"Error":"""#),
@@ -50,7 +51,9 @@ fn timed_out((input, _): Exchange) -> Exchange {
 /// The operations as two clients issue them in turn.
 fn history(exchanges: &[Exchange]) -> Imported {
     let record = |(at, (input, output)): (usize, &Exchange)| {
-        let (client, call, end) = (at % 2, at * 10, at * 10 + 5);
+        let client = at % 2;
+        let call = at * 10;
+        let end = at * 10 + 5;
         format!(r#"{{"ClientId":{client},"Input":{{{input}}},"Call":{call},"Output":{{{output}}},"Return":{end}}}"#)
     };
     let text: String = exchanges.iter().enumerate().map(record).collect();
@@ -117,7 +120,8 @@ proptest! {
         let mut versions: Vec<Option<(String, i64)>> = vec![None];
         let mut exchanges = Vec::new();
         for (kind, value, lie) in steps {
-            let (revision, value) = (versions.len() as i64, value.to_string());
+            let revision = versions.len() as i64;
+            let value = value.to_string();
             let seen = versions[versions.len().saturating_sub(if lie == 0 { 2 } else { 1 })].clone();
             let shift = i64::from(lie == 1);
             let condition = format!(r#"[{{"Key":"k","ExpectedRevision":{}}}]"#, seen.as_ref().map_or(0, |seen| seen.1));
@@ -136,7 +140,8 @@ proptest! {
         }
         let history = history(&exchanges);
         let Ok(calls) = decode::read(&Etcd, &(&Run::imported(&history)).into(), &Initial::Usual) else { panic!("unreadable") };
-        let (entries, budget) = (&calls.parts[0].entries, Budget::default());
+        let entries = &calls.parts[0].entries;
+        let budget = Budget::default();
         let is_valid = |outcome| matches!(outcome, crate::search::Outcome::Linearizable { .. });
         let expected = is_valid(wgl::search(Etcd.initial(), entries, &budget));
         let pruned = Etcd.search(entries, Deadline::after(budget.time), budget.memory_bytes, false);

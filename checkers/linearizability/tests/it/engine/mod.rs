@@ -325,7 +325,9 @@ fn resumes_after_budget_exhaustion() {
         let history = registers(Seed(seed), &RegisterOptions { anomaly, ..options.clone() }).history;
         let whole = &engine::check(&history, &Budget::default(), true)[0];
         let mut search = KeySearch::new(&history, 0, true);
-        let (mut memory_bytes, mut rounds, mut furthest) = (1, 0, 0);
+        let mut memory_bytes = 1;
+        let mut rounds = 0;
+        let mut furthest = 0;
         let answer = loop {
             let budget = Budget { memory_bytes, ..Budget::default() };
             let answer = search.resume(&budget).clone();
@@ -368,10 +370,12 @@ fn depth_first_agrees_under_high_concurrency() {
 /// The histories are long enough to discard choice points and to start windows among in-flight operations.
 #[test]
 fn heuristics_agree_with_forward_search() {
-    let (mut depth_first, mut invalid) = (0, 0);
+    let mut depth_first = 0;
+    let mut invalid = 0;
     for seed in 0..histories() / 20 {
         let draw = |key, below: usize| Seed(seed).decide(&[key]).below(below as u64) as usize;
-        let (clients, values) = (2 + draw(0, 6) as u32, [Some(3), Some(8), Some(40), None][draw(1, 4)]);
+        let clients = 2 + draw(0, 6) as u32;
+        let values = [Some(3), Some(8), Some(40), None][draw(1, 4)];
         let indeterminate = [0.0, 0.0, 0.02][draw(2, 3)];
         let options = RegisterOptions { operations: 300, clients, values, indeterminate, ..RegisterOptions::default() };
         let mut history = registers(Seed(seed), &options).history;

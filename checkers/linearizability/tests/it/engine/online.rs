@@ -108,7 +108,8 @@ fn feed(history: &History) -> (Option<Violation>, usize, Online) {
     }
     events.sort_unstable();
     let mut online = Online::new(0, Budget::default());
-    let (mut violation, mut peak) = (None, 0);
+    let mut violation = None;
+    let mut peak = 0;
     for (at, (position, n)) in events.into_iter().enumerate() {
         let Operation { key, action, invoked, returned } = history.operations[n];
         if position == invoked {

@@ -63,7 +63,8 @@ fn fuzz(model: &str, at_least_monitored: u64) {
         "{model}: searched {} valid, {} invalid; monitored {} valid, {} invalid",
         counts[0], counts[1], counts[2], counts[3]
     );
-    let (valid, invalid) = (counts[0] + counts[2], counts[1] + counts[3]);
+    let valid = counts[0] + counts[2];
+    let invalid = counts[1] + counts[3];
     assert!(valid > share / 20 && invalid > share / 20, "{model}: the verdicts are unbalanced: {counts:?}");
     for kind in [2, 3] {
         assert!(

@@ -112,7 +112,8 @@ fn widening_an_interval_never_makes_a_history_invalid() {
                 _ => {}
             }
             wider.operations.sort_by_key(|operation| operation.invoked.index);
-            let (before, after) = (is_valid(model, &history), is_valid(model, &wider));
+            let before = is_valid(model, &history);
+            let after = is_valid(model, &wider);
             assert!(!before || after, "{model} seed {seed}, operation {at}: {history:#?}");
             became_valid += u32::from(!before && after);
         }

@@ -9,7 +9,9 @@ fn check(model: &str, lines: &str) -> Report {
     let entry = |line: &str| {
         let mut tokens = line.trim().splitn(4, ' ');
         let mut word = || tokens.next().unwrap_or("nil");
-        let (process, kind, function) = (word(), word(), word());
+        let process = word();
+        let kind = word();
+        let function = word();
         format!("{{:process {process}, :type :{kind}, :f :{function}, :value {}}}\n", word())
     };
     let text: String = lines.trim().lines().map(entry).collect();

@@ -12,7 +12,8 @@ const SEARCH: &str = "#event-tools input[type=search]";
 #[requires("chromedriver", "userns", "cc")]
 #[test]
 fn the_events_follow_the_cursor_the_filters_and_the_keys() {
-    let (here, browser) = (early_truncation(HOSTILE), Browser::start());
+    let here = early_truncation(HOSTILE);
+    let browser = Browser::start();
     let run = here.json("run store.yaml --backend sim", 1);
     browser.open(&format!("file://{}", run["report"].as_str().unwrap()));
     let cursor_is_at = |text: &str| browser.until(&format!("{AT_CURSOR}?.includes({text:?})"));

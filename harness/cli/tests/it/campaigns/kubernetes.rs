@@ -74,7 +74,8 @@ fn campaign(workspace: &Workspace, subcommand: &str, rest: &str, code: i32) -> V
 
 /// Executes the pods of a job until the job has ended, and returns its status.
 fn run_pods(job: &Value) -> Value {
-    let (name, mut executed) = (job["job"].as_str().unwrap(), BTreeSet::new());
+    let name = job["job"].as_str().unwrap();
+    let mut executed = BTreeSet::new();
     let step = || {
         let list = format!("api/v1/namespaces/kube-public/pods?labelSelector=job-name%3D{name}");
         for pod in request("GET", &list, &Value::Null)["items"].as_array().unwrap() {

@@ -14,9 +14,12 @@ const RUN_SECONDS: u32 = 20;
 
 /// Gives each fault, with its parameters, a node of its own. Returns the endings that all three networks agree on.
 fn compare(faults: &[(&str, &str)]) -> BTreeSet<String> {
-    let (_machine, here) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let here = Workspace::new();
     let programs = root().join("harness/cli/tests/programs/network");
-    let (mut peers, mut schedule, nodes) = (String::new(), String::new(), faults.len() + 1);
+    let mut peers = String::new();
+    let mut schedule = String::new();
+    let nodes = faults.len() + 1;
     for ((kind, parameters), node) in faults.iter().zip(2..) {
         let is_host = ["power-loss", "suspend"].contains(kind);
         let subject = if is_host { format!("hosts: n{node}") } else { format!("links: [[n1, n{node}]]") };

@@ -25,7 +25,8 @@ limits: {recovery: 3s}
 /// Runs [`REDIS`] with these faults, and checks the exit code and the named verdicts.
 #[track_caller]
 fn run(faults: &str, code: i32, verdicts: &[(&str, &str)]) -> Workspace {
-    let (_machine, here) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let here = Workspace::new();
     here.write("s.yaml", &format!("{REDIS}faults: [{faults}]"));
     let (actual, _) = here.run("run s.yaml");
     let results = stored_results(&here.path(RUN));

@@ -53,7 +53,8 @@ fn pages_of_a_failed_sync_are_not_trusted() {
 #[requires("userns", "fuse")]
 #[test]
 fn overlapping_disk_faults_are_verified_and_survived() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.write("disks.yaml", EVERY_KIND);
     for backend in ["sim", "local"] {
         workspace.text(&format!("run -v disks.yaml --seed 1 --backend {backend}"), 0);

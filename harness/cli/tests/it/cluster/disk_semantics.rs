@@ -209,7 +209,8 @@ fn an_idle_fault_is_excused_only_if_a_seed_drew_it_by_chance() {
 #[requires("userns", "fuse", "/usr/bin/python3")]
 #[test]
 fn a_power_loss_names_the_state_outside_the_data_directory() {
-    let (_machine, here) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let here = Workspace::new();
     here.write("client.sh", r#"while read -r _; do echo '{"type": "ok", "value": null}'; done"#);
     let scenario = "
 target:

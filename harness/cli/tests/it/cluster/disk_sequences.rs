@@ -48,8 +48,9 @@ fn scenario(model: &str, disks: Disks) -> String {
 
 /// `DURESS_SEQUENCES` sets the seeds, as in `0..480`.
 fn compare(model: &str, disks: Disks) {
-    let (_machine, here, programs) =
-        (share_machine(), Workspace::new(), root().join("harness/cli/tests/programs/disks"));
+    let _machine = share_machine();
+    let here = Workspace::new();
+    let programs = root().join("harness/cli/tests/programs/disks");
     let source = root().join("nemesis/disk/tests/it/generated/steps.c");
     assert!(Command::new("cc").arg(source).arg("-o").arg(here.path("steps")).status().unwrap().success());
     fs::copy(programs.join("sequences.sh"), here.path("sequences.sh")).unwrap();

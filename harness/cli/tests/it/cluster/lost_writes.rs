@@ -104,7 +104,8 @@ fn one_page_of_a_set_proves_no_loss() {
 #[requires("userns", "python3")]
 #[test]
 fn ids_of_128_bits_stay_distinct() {
-    let (here, generate) = (Workspace::new(), "generate: {request: GET /ids, value: /id}");
+    let here = Workspace::new();
+    let generate = "generate: {request: GET /ids, value: /id}";
     let results = run_store(&here, "plain", generate, "workload: {kind: unique-ids, rate: 40}\nfaults: none");
     assert_verdict(&results, "unique-ids", "valid");
     assert!(here.read("duress-runs/case/latest/history.jsonl").contains(&((1u128 << 100) + 9).to_string()));

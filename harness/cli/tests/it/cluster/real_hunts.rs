@@ -22,7 +22,8 @@ faults: [{at: 300ms, duration: 200ms, pause: one}, {at: 1s, duration: 200ms, kil
 #[requires("userns", "redis-server")]
 #[test]
 fn a_loss_is_found_then_shrunk_after_resuming_and_replayed() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.write("kv.yaml", VOLATILE);
     std::fs::create_dir(workspace.path("duress-seeds")).unwrap();
     let (code, found) = workspace.run("hunt kv.yaml --json --seed 7 --runs 1 --shrink 0s --confirm 0");
@@ -56,7 +57,8 @@ fn a_loss_is_found_then_shrunk_after_resuming_and_replayed() {
 #[requires("userns", "redis-server")]
 #[test]
 fn valid_runs_leave_no_files() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.write("kv.yaml", VOLATILE);
     let (code, hunt) = workspace.run("hunt kv.yaml --json --faults none --duration 1s --runs 2 --jobs 2");
     assert_eq!((code, &hunt["clean"]), (0, &json!(2)), "{hunt}");
@@ -77,7 +79,8 @@ fn options_that_do_not_apply_are_refused() {
 #[requires("userns", "redis-server")]
 #[test]
 fn shards_run_their_own_seeds_and_merge() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.write("kv.yaml", VOLATILE);
     let hunt = "hunt kv.yaml --seed 7 --runs 2 --shrink 0s --confirm 0 --shard-dir out --resume --no-report";
     for shard in [2, 1] {
@@ -85,7 +88,8 @@ fn shards_run_their_own_seeds_and_merge() {
         assert_eq!(output["hunt"]["findings"][0]["seed"], 6 + shard);
     }
     // An unfinished shard finds its run in its own journal.
-    let (file, journal) = ("out/shard-2-of-2.json", "duress-runs/shard-2-of-2/kv-hunt/latest/runs.jsonl");
+    let file = "out/shard-2-of-2.json";
+    let journal = "duress-runs/shard-2-of-2/kv-hunt/latest/runs.jsonl";
     let runs = workspace.read(journal);
     workspace.write(file, &workspace.read(file).replace("\"finished\":true", "\"finished\":false"));
     workspace.json(&format!("{hunt} --shard 2/2"), 1);

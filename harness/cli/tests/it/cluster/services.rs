@@ -9,7 +9,8 @@ const BACKENDS: [&str; 2] = ["sim", "local"];
 
 /// Writes a scenario for `pooled.py`. `more` has further keys of the target.
 fn service(bug: &str, more: &str, faults: &str) -> Workspace {
-    let (here, programs) = (Workspace::new(), root().join("harness/cli/tests/programs/services"));
+    let here = Workspace::new();
+    let programs = root().join("harness/cli/tests/programs/services");
     let scenario = r#"
 target:
   kind: exec

@@ -21,7 +21,8 @@ pub(super) const CASES: [Case; 5] = [
 
 /// Writes a scenario in which n1 watches one further node per case. Returns its file name.
 pub(super) fn write_scenario(folder: &Path, cases: &[Case]) -> &'static str {
-    let (mut peers, mut faults) = (String::new(), String::new());
+    let mut peers = String::new();
+    let mut faults = String::new();
     for ((fault, timeout, _), number) in cases.iter().zip(2..) {
         peers += &format!(", 'n{number},{{n{number}}},{timeout}'");
         faults += &format!("  - {{at: 1s, duration: 2s, {fault}: n{number}}}\n");

@@ -33,7 +33,8 @@ fn follow_issue(workspace: &Workspace, bundle: &str) -> (Option<i32>, String) {
 #[test]
 fn a_bundle_of_the_exec_template_replays_for_another_user() {
     let _machine = share_machine();
-    let (sender, recipient) = (Workspace::new(), Workspace::new());
+    let sender = Workspace::new();
+    let recipient = Workspace::new();
     assert_eq!(sender.run("init exec").0, 0);
     let run = "run kv.yaml --duration 1s --faults none --rate 50 --set target.environment.DB_PASSWORD=made-up-1";
     assert_eq!(sender.run(run).0, 0);
@@ -97,7 +98,8 @@ fn values_survive_duress_kv_and_all_logs_are_searched() {
     assert_eq!((code, &report(&output["clusters"][0]["results"], "linearizable")["verdict"]), (0, &json!("valid")));
 
     let verdict = || report(&here.run(&format!("check {RUN} --json")).1["results"], "log-patterns")["verdict"].clone();
-    let (log, sidecar) = (format!("{RUN}/nodes/n1/log"), format!("{RUN}/nodes/n1/sentinel.log"));
+    let log = format!("{RUN}/nodes/n1/log");
+    let sidecar = format!("{RUN}/nodes/n1/sentinel.log");
     for (text, expected) in [("panic: oh", "invalid"), ("bad checksum 7", "invalid"), ("panic: harmless", "valid")] {
         here.write(&sidecar, text);
         assert_eq!(verdict(), expected, "{text}");

@@ -15,7 +15,8 @@ fn results(output: &Value) -> Value {
 #[requires("userns", "redis-server", "fuse")]
 #[test]
 fn redis_without_fsync_survives_a_crash_but_not_a_power_loss() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     let production = workspace.path("production");
     std::fs::create_dir(&production).unwrap();
     let paths = format!("dir {0}\nlogfile {0}/log\npidfile {0}/pid\n", production.display());
@@ -33,7 +34,8 @@ fn redis_without_fsync_survives_a_crash_but_not_a_power_loss() {
 #[requires("userns", "redis-server", "ptrace")]
 #[test]
 fn a_simulated_loss_replays_and_the_patch_prevents_it() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.write("redis.conf", "save 3600 1\n");
     let (code, output) = workspace.run("validate --run redis.conf --backend sim --guarantee crash --rate 20 --json");
     assert_eq!((code, results(&output)), (1, json!({"crash": "violated"})), "{output:#}");
@@ -48,7 +50,8 @@ fn a_simulated_loss_replays_and_the_patch_prevents_it() {
 #[requires("userns", "etcd")]
 #[test]
 fn etcd_fails_over_without_loss() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     let members = "default=http://localhost:2380,b=http://10.0.0.2:2380,c=http://10.0.0.3:2380";
     let compaction = "auto-compaction-mode: periodic\nauto-compaction-retention: 1h";
     workspace.write("etcd.conf.yml", &format!("initial-cluster: {members}\nelection-timeout: 600\n{compaction}\n"));
@@ -61,7 +64,8 @@ fn etcd_fails_over_without_loss() {
 #[requires("userns", "redis-server")]
 #[test]
 fn exec_targets_are_validated_and_compared_with_real_runs() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     let scenario = r#"
 target:
   kind: exec
@@ -86,7 +90,8 @@ faults: [{at: 1s, duration: 200ms, kill: n1}]
 #[requires("userns", "/usr/lib/postgresql/*/bin/initdb")]
 #[test]
 fn a_standby_that_keeps_exiting_ends_the_run_with_its_reason() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.write("a.conf", "max_connections = 50\n");
     workspace.write("b.conf", "max_connections = 20\n");
     let (code, output) = workspace.run("validate --run a.conf b.conf --guarantee crash --no-report --json");
@@ -101,7 +106,8 @@ fn a_standby_that_keeps_exiting_ends_the_run_with_its_reason() {
 #[requires("userns", "redis-server")]
 #[test]
 fn a_former_primary_must_rejoin() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     let settings = "monitor m 10.0.0.1 6379 2\nsentinel auth-pass m x\nsentinel down-after-milliseconds m 1000";
     // After a split vote, Sentinel waits for twice this timeout. The default would outlast the run.
     workspace.write("sentinel.conf", &format!("sentinel {settings}\nsentinel failover-timeout m 3000\n"));
@@ -118,7 +124,8 @@ fn a_former_primary_must_rejoin() {
 #[requires("userns", "mariadbd", "fuse")]
 #[test]
 fn mariadb_needs_a_synced_binary_log() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.write("my.cnf", "[mariadb]\nlog_bin\n");
     let (code, output) = workspace.run("validate --run my.cnf --guarantee power-loss --rate 40 --no-report --json");
     assert_eq!((code, results(&output)), (1, json!({"power-loss": "violated"})), "{output:#}");
@@ -128,7 +135,8 @@ fn mariadb_needs_a_synced_binary_log() {
 #[requires("userns", "mongod", "fuse")]
 #[test]
 fn a_standalone_mongodb_loses_its_last_writes() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.write("mongod.conf", "storage:\n  dbPath: /var/lib/mongodb\n");
     let (code, output) = workspace.run("validate --run mongod.conf --guarantee power-loss --no-report --json");
     assert_eq!(code, 1, "{output:#}");

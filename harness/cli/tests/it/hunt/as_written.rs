@@ -91,7 +91,8 @@ fn state_machines_resume_unless_the_scenario_has_changed() {
 
 #[test]
 fn a_seed_store_keeps_the_lines_that_it_does_not_understand() {
-    let (workspace, before) = (stale_workspace(), b"# caf\xe9\r\n<<<<<<< ours\r\n999999 panic 0.1.0\r\n");
+    let workspace = stale_workspace();
+    let before = b"# caf\xe9\r\n<<<<<<< ours\r\n999999 panic 0.1.0\r\n";
     let file = workspace.path("duress-seeds/stale.txt");
     std::fs::create_dir(file.parent().unwrap()).unwrap();
     std::fs::write(&file, before).unwrap();

@@ -171,7 +171,8 @@ faults: [{at: 500ms, duration: 1400ms, partition: {links: [[n1, n2], [n1, c2], [
     let hunt = workspace.json("hunt split.yaml --runs 50 --seed 1 --shrink 0s --no-report", 1);
     let repro = hunt["findings"][0]["repro"].as_str().unwrap();
     let branches = &workspace.json(&format!("replay {repro} --branch=12"), 1)["branches"];
-    let (moments, certain) = (branches["moments"].as_array().unwrap(), &branches["certain_after"]);
+    let moments = branches["moments"].as_array().unwrap();
+    let certain = &branches["certain_after"];
     let position =
         |found: &dyn Fn(&Value) -> bool| moments.iter().position(found).unwrap_or_else(|| panic!("{branches:#}"));
     let cut = position(&|moment| moment["step"].as_str().unwrap().contains("partition"));

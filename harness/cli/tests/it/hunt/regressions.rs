@@ -50,7 +50,8 @@ fn a_short_renewal_does_not_shorten_a_lease() {
         let successes = history.iter().filter(|event| event["f"] == function && event["outcome"] == "ok");
         successes.filter(|event| event["key"] == "l0").map(|event| event["time"].as_u64().unwrap()).collect()
     };
-    let (grants, renewals) = (times("acquire"), times("renew"));
+    let grants = times("acquire");
+    let renewals = times("renew");
     // The renewal's own lease ends well before the grant's second does.
     assert!(renewals[0] - grants[0] < 700_000_000, "{grants:?} {renewals:?}");
     assert!(grants[1] - grants[0] > 950_000_000, "{grants:?}");

@@ -157,7 +157,8 @@ fn repeats(scenario: Scenario) {
         stored: Vec::new(),
         known: Vec::new(),
     };
-    let (format, progress) = (CaseFormat::new(&scenario, None), HuntProgress::default());
+    let format = CaseFormat::new(&scenario, None);
+    let progress = HuntProgress::default();
     let searched = duress_hunt::search(&executor, &options, &format, Default::default(), &progress, &executor).unwrap();
     assert_eq!(searched.totals.runs, RUNS);
     assert_eq!(executor.differences.lock().unwrap().first(), None);

@@ -86,9 +86,11 @@ fn only_an_output_format_makes_errors_json() {
 
 #[test]
 fn completions_and_man_pages_cover_every_command() {
-    let (workspace, pages) = (Workspace::new(), tempfile::tempdir().unwrap());
+    let workspace = Workspace::new();
+    let pages = tempfile::tempdir().unwrap();
     stdout(&workspace, 0, &format!("man {}", pages.path().display()));
-    let (help, completions) = (stdout(&workspace, 0, "--help"), stdout(&workspace, 0, "completions bash"));
+    let help = stdout(&workspace, 0, "--help");
+    let completions = stdout(&workspace, 0, "completions bash");
     let rows = help.lines().take_while(|line| *line != "Options:");
     let names: Vec<_> = rows.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
     assert!(names.len() >= 48, "{help}");

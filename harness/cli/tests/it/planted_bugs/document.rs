@@ -85,7 +85,9 @@ fn detection(text: &mut String, data: &Value) {
         data["limits"]["unhinted"]
     );
     for row @ Row { bug, mode, .. } in ROWS {
-        let (runs, seconds, hunts) = (found(row, "runs"), found(row, "seconds"), hunts(row));
+        let runs = found(row, "runs");
+        let seconds = found(row, "seconds");
+        let hunts = hunts(row);
         let options = Some(row.unhinted().join(" ")).filter(|options| !options.is_empty());
         // A hunt without a finding counts as the slowest.
         let _ = writeln!(

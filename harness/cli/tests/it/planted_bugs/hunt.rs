@@ -24,7 +24,8 @@ fn binary() -> Command {
 
 /// Hunts with any arguments.
 pub(crate) fn hunt_with(arguments: &[&str], bug: Option<Bug>, seed: u64) -> Value {
-    let (out, scenario) = (tempfile::tempdir().expect("a temporary folder can be made"), arguments.join(" "));
+    let out = tempfile::tempdir().expect("a temporary folder can be made");
+    let scenario = arguments.join(" ");
     let mut command = binary();
     command.args(["hunt", "--json", "--no-report", "--bug", bug.map_or("none", Bug::name)]).args(arguments);
     command.args(["--seed", &seed.to_string()]).arg("--runs-dir").arg(out.path());
@@ -52,8 +53,8 @@ pub(crate) fn hunt_with(arguments: &[&str], bug: Option<Bug>, seed: u64) -> Valu
 /// The shrunk case must pass without the bug. Otherwise the violation is an artifact.
 fn needs(bug: Bug, finding: &Value) {
     let file = finding["repro"].as_str().expect("every finding has a file");
-    let (with, planted) =
-        (std::fs::read_to_string(file).expect("the repro is readable"), format!("bug: {}", bug.name()));
+    let with = std::fs::read_to_string(file).expect("the repro is readable");
+    let planted = format!("bug: {}", bug.name());
     assert!(with.contains(&planted), "{with}");
     std::fs::write(file, with.replace(&planted, "bug: none")).expect("the repro is writable");
     let output = binary().args(["replay", file, "--search", "0s"]).output().expect("duress starts");

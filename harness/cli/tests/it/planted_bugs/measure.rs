@@ -47,10 +47,12 @@ fn asked(name: &str) -> bool {
 #[ignore = "takes about 25 minutes"]
 fn measure_how_soon_bugs_are_found() {
     for row in ROWS.iter().filter(|row| asked(&name(row))) {
-        let (configuration, limit) = (row.unhinted(), time_limit("unhinted"));
+        let configuration = row.unhinted();
+        let limit = time_limit("unhinted");
         let mut arguments = vec!["--target", row.mode.name(), "--time-limit", &limit, "--jobs", "1", "--shrink", "0s"];
         arguments.extend(configuration.iter().map(String::as_str));
-        let (mut runs, mut seconds) = (Vec::new(), Vec::new());
+        let mut runs = Vec::new();
+        let mut seconds = Vec::new();
         for start in 1..=3 {
             let hunt = hunt_with(&arguments, Some(row.bug), start * APART);
             // Null stands for a hunt without a finding, which ends the row.

@@ -94,7 +94,8 @@ fn released_routes_serve_released_runs() {
 #[test]
 fn a_stored_suite_has_a_report() {
     let sample = Sample::of("bdcf270");
-    let (server, run) = (Server::start(&sample, "suite-state"), "suite-suite/20261227T093043Z");
+    let server = Server::start(&sample, "suite-state");
+    let run = "suite-suite/20261227T093043Z";
     server.shows(&format!("/runs/{run}/report.html"), "287 runs clean");
     // The journal has only passing entries, as if the line of a failed one were damaged.
     std::fs::write(sample.path(&format!("suite-state/{run}/suite.json")), r#"{"verdict": "invalid"}"#).unwrap();

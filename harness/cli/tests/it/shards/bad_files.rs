@@ -24,7 +24,8 @@ fn only_a_complete_set_of_matching_shards_is_valid() {
         let output = workspace.json(&format!("hunt s.yaml --no-report {options} --shard {shard}"), 0);
         workspace.read(output["file"].as_str().unwrap())
     };
-    let (first, second) = (run("--runs 4 --shard-dir out", "1/2"), run("--runs 4", "2/2"));
+    let first = run("--runs 4 --shard-dir out", "1/2");
+    let second = run("--runs 4", "2/2");
     check(&workspace, &second, 0, "4 runs clean");
     assert_eq!(workspace.json("merge out --junit junit.xml", 2)["missing"], json!([2]));
     assert!(workspace.read("junit.xml").contains("shard 2 of 2 is missing"));

@@ -76,7 +76,8 @@ fn a_killed_shard_resumes_from_its_checkpoint() {
     let shard = format!("{hunt} --shard 1/1 --shard-dir out --resume --defer-verdict");
     let runs = || stored(&workspace, "out/shard-1-of-1.json")["result"]["hunt"]["runs"].as_u64().unwrap_or(0);
     for (signal, code) in [(Signal::SIGKILL, None), (Signal::SIGTERM, Some(2))] {
-        let (before, mut attempt) = (runs(), start(workspace.command(&shard).stdout(Stdio::null())));
+        let before = runs();
+        let mut attempt = start(workspace.command(&shard).stdout(Stdio::null()));
         eventually(TIMEOUT, runs, |runs| *runs > before);
         kill(attempt.0.id(), signal);
         assert_eq!(reap(&mut attempt, TIMEOUT).code(), code);

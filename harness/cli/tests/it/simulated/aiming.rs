@@ -25,7 +25,8 @@ fn compiled() -> Workspace {
 }
 
 fn compiled_with(flags: &[&str]) -> Workspace {
-    let (workspace, source) = (Workspace::new(), root().join("harness/cli/tests/programs/failures/saver.c"));
+    let workspace = Workspace::new();
+    let source = root().join("harness/cli/tests/programs/failures/saver.c");
     tool(&workspace, "cc", &[&["-O1", "-pthread", "-o", "saver", source.to_str().unwrap()], flags].concat());
     workspace
 }
@@ -80,7 +81,8 @@ fn a_trigger_counts_from_its_window_and_fires_at_its_timeout() {
 #[requires("userns", "cc")]
 #[test]
 fn a_stalled_thread_waits_while_the_others_run() {
-    let (workspace, _machine) = (compiled(), share_machine());
+    let workspace = compiled();
+    let _machine = share_machine();
     let longest = |log: &[String], line: &str, other: &str| {
         log.split(|one| one == other).map(|part| part.iter().filter(|one| *one == line).count()).max().unwrap()
     };
@@ -145,7 +147,8 @@ fn a_hunt_returns_to_disk_operations_that_few_runs_reach() {
 #[requires("userns", "cc")]
 #[test]
 fn two_callers_of_one_disk_operation_have_different_sites() {
-    let (workspace, eager) = (compiled_with(&["-s"]), "--set target.environment.DEFECT=eager");
+    let workspace = compiled_with(&["-s"]);
+    let eager = "--set target.environment.DEFECT=eager";
     set_faults(&workspace, "{kinds: [kill], interval: 500ms, duration: 300ms}");
     let hunt = workspace.json(&format!("{HUNT} --runs 1 {eager}"), 0);
     let events = hunt["real"]["events"]["disk operations"].as_object().unwrap().keys();

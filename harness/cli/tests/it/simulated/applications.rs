@@ -12,7 +12,8 @@ const PENDING: &str = "job-queue/pending: {request: GET /pending, value: body}";
 
 /// Writes a scenario for `tests/programs/application.py`.
 fn service(mode: &str, operations: &str, workload: &str) -> Workspace {
-    let (here, program) = (Workspace::new(), root().join("harness/cli/tests/programs/application.py"));
+    let here = Workspace::new();
+    let program = root().join("harness/cli/tests/programs/application.py");
     let scenario = format!(
         "target: {{kind: exec, nodes: 1, command: [python3, {program:?}, '{mode}'], port: 8000,
                   client: {{http: {{{operations}}}}}}}
@@ -232,7 +233,8 @@ fn the_shop_charges_an_order_twice_until_the_fix_of_the_guide() {
     let diff = guide.split("```diff\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
     let side =
         |other| diff.split_inclusive('\n').filter(|line| !line.starts_with(other)).map(|line| &line[1..]).collect();
-    let (before, after): (String, String) = (side('+'), side('-'));
+    let before: String = side('+');
+    let after: String = side('-');
     here.write("shop.py", &here.read("shop.py").replace(&before, &after));
     results(&here, 0);
 }

@@ -51,7 +51,8 @@ impl User {
         let mut zip = zip::ZipArchive::new(File::open(self.0.path("bug.zip")).unwrap()).unwrap();
         let count = zip.len();
         let read = |index| {
-            let (mut file, mut bytes) = (zip.by_index(index).unwrap(), Vec::new());
+            let mut file = zip.by_index(index).unwrap();
+            let mut bytes = Vec::new();
             file.read_to_end(&mut bytes).unwrap();
             (file.name().unwrap().to_string(), String::from_utf8_lossy(&bytes).into_owned())
         };
@@ -153,7 +154,8 @@ fn dependencies_come_from_the_recipient_or_from_a_standalone_bundle() {
     sender.text(RUN, &[], 1);
     sender.text(BUNDLE, &[], 0);
     assert_eq!(sender.packed_files(), ["project/test.sh"]);
-    let (installed, fresh) = (User::new("", install), User::new("", ""));
+    let installed = User::new("", install);
+    let fresh = User::new("", "");
     sender.send(&installed);
     sender.send(&fresh);
     sender.text(&format!("{BUNDLE} --standalone"), &[], 0);
@@ -219,7 +221,8 @@ fn the_checker_program_of_a_bundle_gets_nothing_of_the_recipient() {
 fn a_received_bundle_keeps_no_write() {
     let sender = User::new("echo new >>\"$1\"; exit 1", "");
     let shared = tempfile::tempdir().unwrap();
-    let (directory, file) = (shared.path().display(), shared.path().join("file"));
+    let directory = shared.path().display();
+    let file = shared.path().join("file");
     let workload = format!("{{kind: tests, when: once, command: [sh, test.sh, {directory}/file], here: .}}");
     let scenario =
         format!("name: test\ntarget: {{kind: host}}\nworkload: {workload}\nfaults: none\nkeep: [{directory}]");

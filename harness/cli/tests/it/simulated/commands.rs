@@ -13,7 +13,8 @@ fn command(when: &str, script: &str) -> Value {
 #[test]
 fn exit_statuses_decide_the_verdict() {
     let ping = || command("parallel", "redis-cli -e -h {address} ping");
-    let (pass, fail) = (|when| command(when, "sleep 0.5"), |when| command(when, "exit 1"));
+    let pass = |when| command(when, "sleep 0.5");
+    let fail = |when| command(when, "exit 1");
     let passes_once = |when| command(when, "mkdir ../passed");
     let on_node = json!({"command": ["sleep", "0.5"], "on": "n1"});
     for (run, may_fail, verdict, reason) in [
@@ -87,7 +88,8 @@ fn commands_run_beside_another_workload() {
 #[requires("userns", "redis-server")]
 #[test]
 fn mistakes_are_refused_without_a_verdict() {
-    let (workspace, driver) = (Workspace::new(), command("parallel", "true"));
+    let workspace = Workspace::new();
+    let driver = command("parallel", "true");
     let listed = |run: Value| json!({"kind": "commands", "run": run});
     for (workload, message) in [
         (json!("register"), "the target needs `client`"),

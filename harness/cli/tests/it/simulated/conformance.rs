@@ -48,7 +48,8 @@ impl Suite {
         let (native, failure) = self.run("local");
         assert!(failure.is_none(), "{}\n{native}", failure.unwrap_or_default());
         let (simulated, failure) = self.run("sim");
-        let (expected, actual) = (checks(&native), checks(&simulated));
+        let expected = checks(&native);
+        let actual = checks(&simulated);
         assert!(!expected.is_empty(), "{native}");
         let mut problems = Vec::new();
         for (name, linux) in expected {

@@ -24,7 +24,8 @@ faults: none
 ";
 
 fn compiled(flags: &[&str]) -> Workspace {
-    let (workspace, source) = (Workspace::new(), root().join("harness/cli/tests/programs/failures/crash.c"));
+    let workspace = Workspace::new();
+    let source = root().join("harness/cli/tests/programs/failures/crash.c");
     workspace.write("crash.yaml", SCENARIO);
     tool(&workspace, "cc", &[flags, &["-pthread", "-o", "crash", source.to_str().unwrap()]].concat());
     workspace
@@ -33,7 +34,8 @@ fn compiled(flags: &[&str]) -> Workspace {
 /// The signature and the frames of the crash in a simulated run.
 fn crash(workspace: &Workspace, kind: &str) -> (String, Vec<Value>) {
     workspace.json(&format!("run crash.yaml --backend sim --no-report --set target.environment.CRASH={kind}"), 1);
-    let (results, history) = (stored_results(&workspace.latest("crash")), stored_history(&workspace.latest("crash")));
+    let results = stored_results(&workspace.latest("crash"));
+    let history = stored_history(&workspace.latest("crash"));
     let violation = results["violations"].as_array().unwrap().iter().find(|one| one["checker"] == "node-ends").unwrap();
     let frames = history.iter().find_map(|event| event["value"]["backtrace"].as_array());
     (violation["signature"].as_str().unwrap().into(), frames.cloned().unwrap_or_default())

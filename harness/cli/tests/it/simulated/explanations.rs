@@ -14,7 +14,8 @@ const RUN: &str = "run store.yaml --backend sim";
 /// A checkout with one of the benchmark's servers, after these edits of its source.
 fn checkout(file: &str, edits: &[(&str, &str)], build: &str, faults: &str) -> Workspace {
     let read = |file: &str| fs::read_to_string(root().join("benchmarks/repros").join(file)).unwrap();
-    let (here, mut source) = (Workspace::new(), read(file));
+    let here = Workspace::new();
+    let mut source = read(file);
     for (old, new) in edits {
         assert!(source.contains(old), "{old}");
         source = source.replace(old, new);

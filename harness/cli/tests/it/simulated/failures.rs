@@ -12,7 +12,8 @@ const HUNT: &str = "hunt store.yaml --backend sim --runs 1 --jobs 1 --shrink 0s 
 
 /// A workspace with `store.yaml` and its program.
 pub(super) fn store() -> Workspace {
-    let (workspace, source) = (Workspace::new(), root().join("harness/cli/tests/programs/failures"));
+    let workspace = Workspace::new();
+    let source = root().join("harness/cli/tests/programs/failures");
     fs::copy(source.join("store.yaml"), workspace.path("store.yaml")).unwrap();
     tool(&workspace, "cc", &["-o", "store", source.join("store.c").to_str().unwrap()]);
     workspace

@@ -53,7 +53,8 @@ fn assert_shows(output: &str, texts: &[&str]) {
 #[requires("userns", "gdb", "cc")]
 #[test]
 fn breakpoints_and_steps_in_a_c_program_do_not_change_the_run() {
-    let (workspace, source) = (store(), root().join("harness/cli/tests/programs/failures/store.c"));
+    let workspace = store();
+    let source = root().join("harness/cli/tests/programs/failures/store.c");
     tool(&workspace, "cc", &["-g", "-o", "store", source.to_str().unwrap()]);
     workspace.json("run store.yaml --backend sim --no-report --set target.environment.DEFECT=catches-up", 0);
 
@@ -112,7 +113,8 @@ fn breakpoints_and_steps_at_a_preemption_keep_the_deadlock_of_a_test() {
 #[requires("userns", "cc")]
 #[test]
 fn a_changed_program_is_reported_before_the_wait_for_gdb() {
-    let (workspace, source) = (store(), root().join("harness/cli/tests/programs/failures/store.c"));
+    let workspace = store();
+    let source = root().join("harness/cli/tests/programs/failures/store.c");
     workspace.json("run store.yaml --backend sim --no-report", 0);
     tool(&workspace, "cc", &["-O1", "-o", "store", source.to_str().unwrap()]);
     let errors = File::create(workspace.path("errors")).unwrap();

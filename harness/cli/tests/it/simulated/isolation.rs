@@ -30,7 +30,8 @@ fn a_run_is_invalid_only_if_an_isolated_one_is() {
 #[requires("userns")]
 #[test]
 fn the_violation_of_a_program_that_never_repeats_stands() {
-    let (workspace, outside) = (store(), Workspace::new());
+    let workspace = store();
+    let outside = Workspace::new();
     let runs = format!("store.yaml --set target.environment.RUNS={0} --set keep=[{0}]", outside.path("").display());
     for command in ["run", "hunt --jobs 1 --shrink 0s --confirm 0 --runs 1"] {
         outside.write("runs", "");
@@ -42,7 +43,8 @@ fn the_violation_of_a_program_that_never_repeats_stands() {
 #[requires("userns")]
 #[test]
 fn the_outage_of_a_program_that_never_repeats_stands() {
-    let (workspace, outside) = (store(), Workspace::new());
+    let workspace = store();
+    let outside = Workspace::new();
     outside.write("runs", "");
     let line = format!("run store.yaml --set target.environment.RUNS={0} --set keep=[{0}]", outside.path("").display());
     let (run, was_replaced) = simulate(&workspace, &line, "freezes-once", 2);
@@ -53,7 +55,8 @@ fn the_outage_of_a_program_that_never_repeats_stands() {
 #[requires("userns")]
 #[test]
 fn a_hunt_confirms_its_first_seed_and_its_violations() {
-    let (workspace, hunt) = (store(), "hunt store.yaml --jobs 1 --shrink 0s --confirm 0");
+    let workspace = store();
+    let hunt = "hunt store.yaml --jobs 1 --shrink 0s --confirm 0";
     let (first_seed, was_replaced) = simulate(&workspace, &format!("{hunt} --runs 1"), "scribbles", 0);
     assert!(was_replaced && first_seed["nondeterminism"].is_null(), "{first_seed:#}");
 

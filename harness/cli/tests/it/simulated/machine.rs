@@ -77,7 +77,8 @@ fn timer_descriptors_follow_skewed_clocks() {
 #[requires("userns", "redis-server")]
 #[test]
 fn runs_that_differ_only_in_a_log_have_different_hashes() {
-    let (workspace, outside) = (Workspace::new(), Workspace::new());
+    let workspace = Workspace::new();
+    let outside = Workspace::new();
     workspace.write("s.yaml", &redis_scenario("cat $OUTSIDE/input", "duration: 1s\nfaults: []"));
     let [first, second] = ["one\n", "two\n"].map(|text| {
         outside.write("input", text);

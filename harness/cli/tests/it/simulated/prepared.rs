@@ -120,7 +120,8 @@ fn manifest(here: &Workspace) -> (PathBuf, SystemTime) {
 fn a_run_is_the_same_with_a_full_a_damaged_and_no_cache() {
     let here = workspace("mkdir -m 710 db; ln -s db link", "stat -c %a link/", "none");
     let trace = || here.json(&format!("{RUN} --seed 1"), 0)["simulation"]["trace_hash"].as_str().unwrap().to_owned();
-    let (first, stored) = (trace(), manifest(&here));
+    let first = trace();
+    let stored = manifest(&here);
     assert_eq!((trace(), manifest(&here)), (first.clone(), stored.clone()));
 
     fs::write(stored.0.with_file_name("results/nodes/n1/data/id"), "damaged").unwrap();

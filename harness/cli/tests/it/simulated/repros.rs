@@ -51,7 +51,8 @@ fn copy(from: &Workspace) -> Workspace {
 #[requires("x86_64", "userns", "ptrace", "cc", "python3")]
 #[test]
 fn a_sample_of_the_benchmark_meets_its_targets() {
-    let (here, mut command) = (Workspace::new(), Command::new(root().join("benchmarks/repros/run.py")));
+    let here = Workspace::new();
+    let mut command = Command::new(root().join("benchmarks/repros/run.py"));
     command.args(["c-early-truncation", "--duress", binary_path(), "--work"]).arg(here.path("work"));
     command.env("PYTHONDONTWRITEBYTECODE", "1");
     let (code, table) = transcript(command);
@@ -146,7 +147,8 @@ fn a_log_line_changes_no_decision() {
     };
     // An empty log would shift the rest of the run by one call, so the quiet build writes a single line.
     let once = ("last++;", r#"last++; if (last == 1) fprintf(stderr, "issuing %ld\n", last);"#);
-    let (quiet, logging) = (operations(once), operations(LOG));
+    let quiet = operations(once);
+    let logging = operations(LOG);
     assert!(quiet.len() >= 600 && here.read("duress-runs/store/latest/nodes/n1/log").contains("issuing 200"));
     assert_eq!(quiet.iter().zip(&logging).find(|(one, other)| one != other), None);
 }
@@ -189,7 +191,8 @@ fn a_replay_has_the_recorded_variables_but_no_credential() {
 #[requires("x86_64", "userns", "ptrace", "cc")]
 #[test]
 fn a_standalone_bundle_brings_the_libraries_that_its_run_has_read() {
-    let (reporter, installed) = (checkout(AT_RENAME), tempfile::tempdir_in("/var/tmp").unwrap());
+    let reporter = checkout(AT_RENAME);
+    let installed = tempfile::tempdir_in("/var/tmp").unwrap();
     let directory = installed.path().display();
     reporter.shell(&format!("echo 'int extra;' | cc -shared -xc - -o {directory}/libextra.so"));
     build(&reporter, &format!("-Wl,--no-as-needed,-rpath,{directory} -L{directory} -lextra"), &BUG);
@@ -242,7 +245,8 @@ fn a_regression_test_sees_a_fix_in_the_compose_file() {
     use_compose(&reporter, "command: [/usr/bin/store], tmpfs: [/data]");
     reporter.json(&format!("{HUNT} --shrink 1m"), 1);
     reporter.shell("cp duress-runs/*/latest/*.repro.yaml bug.repro.yaml");
-    let (here, check) = (copy(&reporter), "replay bug.repro.yaml --allow-programs --check-fix");
+    let here = copy(&reporter);
+    let check = "replay bug.repro.yaml --allow-programs --check-fix";
     assert_eq!(here.json(check, 1)["fix"]["answer"], "broken");
     here.write("compose.yaml", &here.read("compose.yaml").replace("tmpfs", "volumes"));
     assert_eq!(here.json(check, 0)["fix"]["answer"], "fixed");

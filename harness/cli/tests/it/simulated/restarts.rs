@@ -39,7 +39,8 @@ fn once(seconds: f64, ending: &str) -> String {
 #[requires("x86_64", "userns", "ptrace", "python3")]
 #[test]
 fn an_exit_is_excused_as_the_policy_says() {
-    let (raises, asserts) = ("exec python3 -Sc 'raise OSError(1)'", "exec python3 -Sc 'assert 0'");
+    let raises = "exec python3 -Sc 'raise OSError(1)'";
+    let asserts = "exec python3 -Sc 'assert 0'";
     for (restart, seconds, ending, code) in [
         (None, 3.0, "exit 1", 0),
         (None, 15.0, "exit 1", 0),

@@ -73,7 +73,8 @@ fn a_simulated_entry_of_a_suite_runs_again_only_after_a_change_that_it_would_see
 #[requires("x86_64", "userns", "ptrace")]
 #[test]
 fn shards_that_have_read_different_files_are_neither_merged_nor_resumed() {
-    let (one, other) = (project(), project());
+    let one = project();
+    let other = project();
     let results = one.path("shards");
     let shard = |index| {
         format!("hunt test.yaml --backend sim --seed 1 --runs 2 --shard {index}/2 --shard-dir {}", results.display())

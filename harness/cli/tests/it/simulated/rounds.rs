@@ -45,7 +45,8 @@ fn outline(history: &[Value]) -> String {
 #[requires("x86_64", "userns", "ptrace", "redis-server")]
 #[test]
 fn each_round_has_its_faults_and_its_recovery() {
-    let (here, _machine) = (redis(":", REGISTERS, 3, &kills(3)), share_machine());
+    let here = redis(":", REGISTERS, 3, &kills(3));
+    let _machine = share_machine();
     for backend in ["local", "sim"] {
         here.json(&format!("run case.yaml --seed 1 --no-report --backend {backend}"), 0);
         let history = stored_history(&here.latest("case"));
@@ -63,7 +64,8 @@ fn a_round_does_not_depend_on_later_ones() {
         here.json(RUN, 0);
         stored_history(&here.latest("case")).split_off(1)
     };
-    let (short, long) = (history(3), history(9));
+    let short = history(3);
+    let long = history(9);
     let third_round = short.iter().rposition(|event| event["phase"] == "main").unwrap();
     assert_eq!(short[..third_round + 20], long[..third_round + 20]);
 }

@@ -68,7 +68,8 @@ fn an_ordinary_user_replays_the_same_run_as_root() {
 }
 
 fn compare_with_a_replay_elsewhere(user: Option<u32>) {
-    let (here, elsewhere) = (project(), project());
+    let here = project();
+    let elsewhere = project();
     let first = valid(simulation(&here, binary_path(), "1s", "none"));
     let log = format!("{RUN}/nodes/n2/log");
     let start = format!("hello from n2\n{}", here.path("node.py").display());

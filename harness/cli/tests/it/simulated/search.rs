@@ -9,7 +9,8 @@ use super::failures::store;
 #[test]
 fn a_run_does_not_depend_on_its_later_faults_or_its_length() {
     let workspace = store();
-    let (scenario, first) = (workspace.read("store.yaml"), "kill: n1}");
+    let scenario = workspace.read("store.yaml");
+    let first = "kill: n1}";
     let history = |name: &str, later: &str, duration: &str| -> Vec<Value> {
         let text = scenario.replace(first, &format!("{first}{later}")).replace("1500ms", duration);
         workspace.write(&format!("{name}.yaml"), &text);

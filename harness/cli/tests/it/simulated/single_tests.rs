@@ -46,7 +46,8 @@ fn a_race_behind_another_preemption_is_found_and_replays_from_a_bundle() {
 #[requires("userns", "cc")]
 #[test]
 fn the_repro_of_a_deadlock_checks_the_program_of_another_checkout() {
-    let (workspace, checkout) = (flaky(), flaky());
+    let workspace = flaky();
+    let checkout = flaky();
     for project in [&workspace, &checkout] {
         project.write("Makefile", "");
     }

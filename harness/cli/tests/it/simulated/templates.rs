@@ -64,7 +64,9 @@ fn the_seven_prefixes_have_their_documented_meanings() {
         .iter()
         .chain(&["one/a/helper_1", "one/a/helper_files/first_3"])
         .for_each(|file| workspace.write_program(file, COMMAND));
-    let (mut seen, mut overlaps, mut has_killed) = (BTreeSet::new(), BTreeSet::new(), false);
+    let mut seen = BTreeSet::new();
+    let mut overlaps = BTreeSet::new();
+    let mut has_killed = false;
     for seed in 1..=12 {
         workspace.json(
             &format!(
@@ -107,7 +109,8 @@ fn the_seven_prefixes_have_their_documented_meanings() {
 #[requires("userns", "$ANTITHESIS_SDKS")]
 #[test]
 fn the_sdk_loses_no_assertion_and_its_numbers_follow_the_seed() {
-    let (workspace, sdks) = (project(), std::env::var("ANTITHESIS_SDKS").unwrap());
+    let workspace = project();
+    let sdks = std::env::var("ANTITHESIS_SDKS").unwrap();
     workspace.shell(&format!("cp {sdks}/rust/target/debug/asserts root; cp /lib/*-linux-gnu/libgcc_s.so.1 root/lib"));
     workspace.save_image(json!({"Cmd": ["/start"]}));
     // Without the library, the second process would truncate the file with the first one's failure.
@@ -217,7 +220,8 @@ fn a_project_that_cannot_be_tested_gets_advice() {
 #[requires("userns")]
 #[test]
 fn a_bundle_finds_its_image_in_another_checkout() {
-    let (sender, recipient) = (project(), Workspace::new());
+    let sender = project();
+    let recipient = Workspace::new();
     sender.write_program("one/a/parallel_driver_1", COMMAND);
     sender.write_program("two/a/finally_1", "#!/bin/sh\nexit 1\n");
     sender.json("run compose.yaml --backend sim --seed 1 --duration 1s --faults none", 1);

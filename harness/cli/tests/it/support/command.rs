@@ -42,7 +42,8 @@ pub(crate) fn duress(args: &[&str]) -> Command {
 
 /// Splits a command line at white space. A word that starts with a single quote extends to the next one.
 pub(crate) fn words(line: &str) -> Vec<&str> {
-    let (mut words, mut rest) = (Vec::new(), line.trim_start());
+    let mut words = Vec::new();
+    let mut rest = line.trim_start();
     while !rest.is_empty() {
         let (word, after) = match rest.strip_prefix('\'') {
             Some(quoted) => quoted.split_once('\'').expect("a closing quote"),

@@ -169,7 +169,9 @@ impl Draw {
         };
         let until = if self.behaviour == RecoverLate { DURATION + RECOVERY / 2.0 } else { f64::INFINITY };
         let server = root().join("harness/cli/tests/programs/misbehaving/server.py");
-        let (name, from, until) = (self.workload.name, self.moment.to_string(), until.to_string());
+        let name = self.workload.name;
+        let from = self.moment.to_string();
+        let until = until.to_string();
         let mut scenario = json!({
             "target": {
                 "kind": "exec",
@@ -194,7 +196,8 @@ impl Draw {
 /// Describes how `run` or `hunt` differs from the right result.
 fn compare(draw: &Draw, seed: u64, backend: &str) -> Result<(), String> {
     let here = Workspace::new();
-    let (expected, scenario) = (draw.expected(), draw.scenario());
+    let expected = draw.expected();
+    let scenario = draw.scenario();
     let wrong = |command: &str, actual: String| {
         Err(format!("seed {seed}: {command} is not {expected:?}: {actual}\n{scenario}"))
     };

@@ -105,7 +105,8 @@ impl TestRun {
         let mut command = duress(&["run", "-v", "--no-report", "--runs-dir", out.path().to_str().unwrap()]);
         command.args(&self.args);
         let output = finish(command);
-        let (code, output) = (output.status.code(), printed(&output));
+        let code = output.status.code();
+        let output = printed(&output);
         eprintln!("$ duress run {}\n{output}", self.args.join(" "));
         assert!(matches!(code, Some(0..=2)), "the run has no verdict: exit code {code:?}");
         let run = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path().join("latest");

@@ -90,7 +90,8 @@ impl Workspace {
     /// Like [`text`](Self::text), on a terminal that script(1) provides.
     #[track_caller]
     pub(crate) fn on_terminal(&self, line: &str, code: i32) -> String {
-        let (mut script, line) = (Command::new("script"), format!("stty cols 200 rows 50; {} {line}", binary_path()));
+        let mut script = Command::new("script");
+        let line = format!("stty cols 200 rows 50; {} {line}", binary_path());
         script.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
         script.current_dir(self.0.path()).env("TERM", "xterm").stdin(Stdio::null());
         let (actual, output) = transcript(script);

@@ -15,8 +15,8 @@ fn check(system: &str, settings: &str, function: &str, edit: fn(&mut Completion)
         _ => None,
     });
     completions.take(1).for_each(edit);
-    let (results, (_, checker)) =
-        (simulated.check_events(&events), EXAMPLES.iter().find(|one| one.0 == system).unwrap());
+    let results = simulated.check_events(&events);
+    let (_, checker) = EXAMPLES.iter().find(|one| one.0 == system).unwrap();
     let report = report(&results, checker);
     assert!(report.verdict == verdict && report.summary.contains(text), "{:?}: {}", report.verdict, report.summary);
 }

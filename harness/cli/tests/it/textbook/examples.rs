@@ -83,8 +83,8 @@ fn examples_have_their_verdicts_with_ten_seeds() {
         for (settings, fails) in commands(system) {
             for seed in 1..=10 {
                 let results = simulate(&format!("{system}.yaml"), &settings, seed).check();
-                let (own, expected) =
-                    (report(&results, checker), if fails { Verdict::Invalid } else { Verdict::Valid });
+                let own = report(&results, checker);
+                let expected = if fails { Verdict::Invalid } else { Verdict::Valid };
                 assert_eq!(
                     [own.verdict, results.verdict],
                     [expected; 2],

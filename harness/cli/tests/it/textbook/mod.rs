@@ -18,10 +18,8 @@ pub(crate) use self::examples::{EXAMPLES, commands};
 use crate::support::root;
 
 pub(crate) fn engine() -> Engine {
-    let (targets, workloads) = (
-        &[duress_bundled_systems::TARGETS],
-        [duress_textbook_workloads::failure_detection::WORKLOADS, duress_textbook_workloads::WORKLOADS],
-    );
+    let targets = &[duress_bundled_systems::TARGETS];
+    let workloads = [duress_textbook_workloads::failure_detection::WORKLOADS, duress_textbook_workloads::WORKLOADS];
     duress::Plugins { targets, workloads: &workloads, ..duress::Plugins::default() }.into()
 }
 

@@ -30,7 +30,8 @@ type Experiment = (&'static str, &'static str, &'static str, &'static str, &'sta
 #[rustfmt::skip]
 fn experiments() -> Vec<Experiment> {
     use Theory::{Above, Between, Exactly, Mean, MeanOfRuns, MeanWithin};
-    let (ln, log2) = (f64::ln, f64::log2);
+    let ln = f64::ln;
+    let log2 = f64::log2;
     vec![
         ("directory", "bytes through the directory per lookup, iterative", "directory-bytes",
             "workload.rate=50 duration=2s", "headers only", Between(1.0, 96.0)),

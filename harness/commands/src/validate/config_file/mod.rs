@@ -111,7 +111,8 @@ pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure>
         write_diff(file, patch.as_ref(), &inputs)
             .map_err(|message| Failure::Usage(printable(&format!("--patch: {message}"))))?;
     }
-    let (outcome, json) = (ConfigAssessment::new(path, &analysis, &guarantees), args.scenario_args.json);
+    let outcome = ConfigAssessment::new(path, &analysis, &guarantees);
+    let json = args.scenario_args.json;
     let obstacle = (*run && !analysis.rejected()).then(|| run::obstacle(args, &analysis)).flatten();
     if let Some(failure) = obstacle {
         // A violation needs no server to stand.

@@ -30,7 +30,8 @@ pub(super) fn run(
     analysis: &Analysis,
     selected: &[Check],
 ) -> Result<ExitCode, Failure> {
-    let (started, common) = (Instant::now(), &args.scenario_args);
+    let started = Instant::now();
+    let common = &args.scenario_args;
     let deployment = deploy(args, analysis)?;
     let options = Options {
         seed: Some(common.seed.unwrap_or_else(scenario::fresh_seed).to_string()),
@@ -51,14 +52,18 @@ pub(super) fn run(
         if let Err(failure) = check_backend(backend, &plan) {
             return Err(if backend == SIM { RunError::NotSimulated(failure.to_string()) } else { failure.into() });
         }
-        let (backend, scenarios) = (real::backend(engine(), backend)?, &plan.scenarios[..]);
-        let (jobs, json, reports) = (args.backend.jobs(backend, &scenarios[0]), common.json, !args.reports.no_report);
+        let backend = real::backend(engine(), backend)?;
+        let scenarios = &plan.scenarios[..];
+        let jobs = args.backend.jobs(backend, &scenarios[0]);
+        let json = common.json;
+        let reports = !args.reports.no_report;
         let runner = RunPlan { backend, scenarios, runs: runs.unwrap_or(1), rounds: 1, jobs, json, reports };
         let runner = runner.start(&directory)?;
         let results = plan.run(&runner, runs)?;
         Ok((runner, results))
     };
-    let (mut runs, mut fallback) = (args.runs, None);
+    let mut runs = args.runs;
+    let mut fallback = None;
     let mut outcome = execute(if simulate { SIM } else { BACKEND }, runs);
     if let Err(error @ RunError::NotSimulated(_)) = &outcome {
         let note = printable(&format!("Each experiment runs once on real processes, because {error}."));

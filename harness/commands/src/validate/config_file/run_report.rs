@@ -93,7 +93,8 @@ impl RunReport<'_> {
     }
 
     fn summary(&self) -> String {
-        let (verdict, product) = (self.results.verdict(), self.analysis.product.name());
+        let verdict = self.results.verdict();
+        let product = self.analysis.product.name();
         let names = self.names(|result| result.required && result.status.verdict() == verdict);
         let mut summary = match (verdict, self.results.other_violations.first()) {
             (_, Some(other)) if names.is_empty() => format!("UNSAFE: {}", other.report.summary),
@@ -138,7 +139,8 @@ impl RunReport<'_> {
         let lines = |lines: &[String]| lines.iter().map(|line| printable(line) + "\n").collect::<String>();
         let patch =
             if self.patch_result.is_empty() { String::new() } else { format!("\n{}", lines(&self.patch_result)) };
-        let (table, fallback) = (terminal::rendered(table, with_width(None)), lines(self.fallback.as_slice()));
+        let table = terminal::rendered(table, with_width(None));
+        let fallback = lines(self.fallback.as_slice());
         format!("{patch}\n{table}\n\n{fallback}{}\n", self.summary())
     }
 
@@ -244,7 +246,8 @@ impl RunReport<'_> {
         };
         let mut reports = Vec::new();
         for result in self.results.checks.iter().filter(|result| result.required) {
-            let (verdict, [name, _, summary, ..]) = (result.status.verdict(), row(result));
+            let verdict = result.status.verdict();
+            let [name, _, summary, ..] = row(result);
             let explanation = result.causes.iter().map(finding_text).chain(counterexample_lines(result)).collect();
             let check = CiCheck {
                 explanation,

@@ -5,7 +5,8 @@ use super::{Fields, quoted};
 /// The text before the first pair, and the pairs, if the line ends with nothing else.
 pub(crate) fn pairs(line: &str) -> Option<(&str, Fields)> {
     let start = line[..line.find('=')?].rfind(' ').map_or(0, |space| space + 1);
-    let (mut fields, mut rest) = (Fields::new(), line[start..].trim_ascii_end());
+    let mut fields = Fields::new();
+    let mut rest = line[start..].trim_ascii_end();
     while !rest.is_empty() {
         let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_.-@/".contains(c));
         let (name, text) = rest.split_once('=').filter(|(name, _)| is_name(name))?;

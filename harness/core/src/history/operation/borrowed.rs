@@ -25,8 +25,11 @@ impl<'a> From<&'a Operation> for OperationRef<'a> {
     #[inline(always)]
     fn from(one: &'a Operation) -> Self {
         let Operation { process, invoked, completed, outcome, term, committed, .. } = *one;
-        let (client, op, node) = (one.client.as_ref(), (&one.op).into(), one.node.as_ref());
-        let (result, error) = (one.result.as_ref(), one.error.as_ref());
+        let client = one.client.as_ref();
+        let op = (&one.op).into();
+        let node = one.node.as_ref();
+        let result = one.result.as_ref();
+        let error = one.error.as_ref();
         OperationRef { process, client, op, result, invoked, completed, outcome, error, node, term, committed }
     }
 }
@@ -35,8 +38,11 @@ impl<'a> From<&'a Operation> for OperationRef<'a> {
 impl<'a> OperationRef<'a> {
     pub fn cloned(self) -> Operation {
         let OperationRef { process, invoked, completed, outcome, term, committed, .. } = self;
-        let (client, op, node) = (self.client.cloned(), self.op.cloned(), self.node.cloned());
-        let (result, error) = (self.result.cloned(), self.error.cloned());
+        let client = self.client.cloned();
+        let op = self.op.cloned();
+        let node = self.node.cloned();
+        let result = self.result.cloned();
+        let error = self.error.cloned();
         Operation { process, client, op, result, invoked, completed, outcome, error, node, term, committed }
     }
 

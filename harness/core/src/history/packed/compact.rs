@@ -191,8 +191,9 @@ impl CompactHistory {
     pub fn select(&self, numbers: Vec<usize>) -> HistorySubset {
         let operations = numbers.iter().map(|at| self.operation(*at).into_owned()).collect();
         let Imported { format, conventions, entries, independent, truncated, .. } = self.sample;
-        let (nemesis, events, account) =
-            (self.sample.nemesis.clone(), self.sample.events.clone(), self.sample.account.clone());
+        let nemesis = self.sample.nemesis.clone();
+        let events = self.sample.events.clone();
+        let account = self.sample.account.clone();
         let history =
             Imported { format, conventions, operations, nemesis, entries, independent, events, truncated, account };
         HistorySubset { history, numbers }

@@ -129,7 +129,8 @@ impl Entries {
 
     /// Adds the entries of the next block. `None` if there are too many.
     pub fn append(&mut self, block: Entries) -> Option<()> {
-        let (count, breaks) = (self.count, self.breaks);
+        let count = self.count;
+        let breaks = self.breaks;
         if block.count > 0 {
             let is_first_on_line_one = block.gaps.first().is_none_or(|(entry, _)| *entry > 0);
             for (entry, gap) in is_first_on_line_one.then_some((0, 0)).into_iter().chain(block.gaps) {

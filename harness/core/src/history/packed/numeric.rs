@@ -39,7 +39,8 @@ impl NumericHistory {
     #[doc(hidden)]
     pub fn new(history: NumericOperations, examples: Imported, counts: Counts) -> NumericHistory {
         let Counts { operations, ok, failed, processes, keys } = counts;
-        let (operations, nemesis_entries) = ([operations, ok, failed], examples.nemesis.len());
+        let operations = [operations, ok, failed];
+        let nemesis_entries = examples.nemesis.len();
         NumericHistory { history, examples, operations, processes, keys, parts: 1, silent: 0, others: nemesis_entries }
     }
 

@@ -46,7 +46,9 @@ fn escape_wide_integers(json: &str) -> Cow<'_, str> {
         return json.into();
     }
     let mut escaped = String::new();
-    let (mut at, mut copied, mut in_string) = (0, 0, false);
+    let mut at = 0;
+    let mut copied = 0;
+    let mut in_string = false;
     while let Some(byte) = bytes.get(at) {
         match byte {
             b'\\' if in_string => at += 1,

@@ -174,7 +174,8 @@ impl Opt {
 
     /// A duration within bounds, all in milliseconds.
     pub const fn millis(name: &'static str, bounds: RangeInclusive<u64>, default_value: u64, doc: &'static str) -> Opt {
-        let (min, max) = (Duration::from_millis(*bounds.start()), Duration::from_millis(*bounds.end()));
+        let min = Duration::from_millis(*bounds.start());
+        let max = Duration::from_millis(*bounds.end());
         Opt::new(
             name,
             OptionKind::Duration { least: min, most: max },

@@ -35,7 +35,8 @@ impl HostIncidents {
     pub(crate) fn messages(&self, host: &str) -> Vec<String> {
         let mut messages = Vec::new();
         if self.drift != 0 {
-            let (direction, millis) = (if self.drift > 0 { "gained" } else { "lost" }, self.drift.abs() / 1_000_000);
+            let direction = if self.drift > 0 { "gained" } else { "lost" };
+            let millis = self.drift.abs() / 1_000_000;
             messages.push(format!("the wall clock of {host} {direction} {millis} ms relative to the controller"));
         }
         if !self.downtime.is_zero() {
@@ -56,7 +57,8 @@ mod tests {
             nanos: millis * 1_000_000,
             uncertainty: uncertainty * 1_000_000,
         };
-        let (mut incidents, first) = (HostIncidents::default(), offset(5_000, 1));
+        let mut incidents = HostIncidents::default();
+        let first = offset(5_000, 1);
         incidents.record_offset(first, offset(5_300, 300));
         assert!(incidents.messages("n1").is_empty());
         incidents.record_offset(first, offset(4_900, 1));

@@ -194,8 +194,9 @@ impl AgentConnection {
             clock_offset: OnceLock::new(),
             incidents: Mutex::default(),
         });
-        let (receiver_side, heartbeats, watched) =
-            (connection.clone(), Arc::downgrade(&connection), Arc::downgrade(&connection));
+        let receiver_side = connection.clone();
+        let heartbeats = Arc::downgrade(&connection);
+        let watched = Arc::downgrade(&connection);
         thread::spawn(move || receiver_side.receive_loop(reader));
         thread::spawn(move || {
             while heartbeats.upgrade().is_some_and(|connection| connection.send_heartbeat()) {

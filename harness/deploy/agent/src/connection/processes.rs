@@ -60,7 +60,8 @@ impl AgentConnection {
         while let Some(folder) = folders.pop() {
             self.call::<()>(&AgentRequest::Put { path: self.remote_path(&folder), content: None })?;
             for entry in std::fs::read_dir(&folder).map_err(Error::failed)?.flatten() {
-                let (local_path, kind) = (entry.path(), entry.file_type().map_err(Error::failed)?);
+                let local_path = entry.path();
+                let kind = entry.file_type().map_err(Error::failed)?;
                 if kind.is_dir() && !is_remote(&local_path) {
                     folders.push(local_path);
                 } else if kind.is_file() && !is_remote(&local_path) && local_path != spec.log {
@@ -104,8 +105,10 @@ impl AgentConnection {
 
     fn translate_paths(&self, value: OsString) -> OsString {
         let Some(remote) = self.remote_dir.get() else { return value };
-        let (local, remote) = (self.local_dir.as_os_str().as_bytes(), remote.as_os_str().as_bytes());
-        let (mut rest, mut result) = (value.as_bytes(), Vec::new());
+        let local = self.local_dir.as_os_str().as_bytes();
+        let remote = remote.as_os_str().as_bytes();
+        let mut rest = value.as_bytes();
+        let mut result = Vec::new();
         while let Some(at) = rest.windows(local.len().max(1)).position(|part| part == local) {
             result.extend_from_slice(&rest[..at]);
             result.extend_from_slice(remote);

@@ -126,8 +126,8 @@ impl Disk for RemoteDisk {
             // The durable state is now in the backing files. Flush them to the VM's disk.
             self.connection.call::<()>(&AgentRequest::Sync)?;
             // These calls also reach a suspended VM, whose last totals would otherwise be lost.
-            let (counters, modifications): (DiskCounters, u64) =
-                (self.call(DiskRequest::Counters)?, self.call(DiskRequest::Modifications)?);
+            let counters: DiskCounters = self.call(DiskRequest::Counters)?;
+            let modifications: u64 = self.call(DiskRequest::Modifications)?;
             let done = self.before_reboot.lock().plus(counters);
             *self.before_reboot.lock() = done;
             *self.latest.lock() = done;

@@ -67,7 +67,8 @@ impl Underlay {
             calls.map_err(|e| Error { words: format!("{}: {}", connection.host(), e.words), ..e })
         };
         // Nodes come first.
-        let (mut all, mut nodes): (Vec<UnderlayHost>, Vec<Ipv4Addr>) = (Vec::new(), Vec::new());
+        let mut all: Vec<UnderlayHost> = Vec::new();
+        let mut nodes: Vec<Ipv4Addr> = Vec::new();
         for (spec, connection) in hosts.iter().zip(connections) {
             let address = address(&connection, if spec.node { &[] } else { &nodes })?;
             nodes.extend(spec.node.then_some(address));
@@ -136,7 +137,8 @@ impl Underlay {
 
     /// The index of the host that filters a link, and the flow that matches its packets there.
     fn flow(&self, (from, to): &Link) -> Result<(usize, PeerFlow), Error> {
-        let (from, to) = (self.host_index(from)?, self.host_index(to)?);
+        let from = self.host_index(from)?;
+        let to = self.host_index(to)?;
         let inbound = self.hosts[to].node;
         let (at, other) = if inbound { (to, from) } else { (from, to) };
         Ok((at, PeerFlow { peer: self.hosts[other].address, inbound }))

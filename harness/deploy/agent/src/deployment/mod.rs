@@ -88,7 +88,8 @@ impl RemoteDeployment {
         std::thread::scope(|scope| {
             let opened: Vec<_> = remote
                 .map(|((index, host), tunnel)| {
-                    let (all, launch_request) = (&all, &launch_request);
+                    let all = &all;
+                    let launch_request = &launch_request;
                     let resumable = launcher.can_reconnect() && host.node;
                     let open = move || {
                         AgentConnection::open(

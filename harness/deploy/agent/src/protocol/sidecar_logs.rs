@@ -39,7 +39,8 @@ impl SidecarLogs {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let sent = self.sent.entry(path.clone()).or_default();
             while *sent < size {
-                let (mut file, mut chunk) = (File::open(&path)?, Vec::new());
+                let mut file = File::open(&path)?;
+                let mut chunk = Vec::new();
                 file.seek(SeekFrom::Start(*sent))?;
                 if file.take(MAX_CHUNK).read_to_end(&mut chunk)? == 0 {
                     break;
@@ -77,7 +78,8 @@ mod tests {
 
     #[test]
     fn each_byte_of_a_sidecar_log_arrives_once_and_nothing_else_does() {
-        let (remote, local) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let remote = tempfile::tempdir().unwrap();
+        let local = tempfile::tempdir().unwrap();
         let mut logs = SidecarLogs::default();
         let mut written = String::new();
         for more in ["started\n".repeat(20_000), "panic: oh\n".into(), String::new()] {

@@ -55,7 +55,8 @@ pub fn reattach(folder: &Path) -> Result<ExitCode, Error> {
     let gone = |e| Error::gone(format!("cannot reconnect to the agent of {}: {e}", folder.display()));
     let mut stream = UnixStream::connect(folder.join(RECONNECT_SOCKET)).map_err(gone)?;
     let mut to_agent = stream.try_clone().map_err(gone)?;
-    let (mut input, mut output) = (dup_as_file(io::stdin()).map_err(gone)?, dup_as_file(io::stdout()).map_err(gone)?);
+    let mut input = dup_as_file(io::stdin()).map_err(gone)?;
+    let mut output = dup_as_file(io::stdout()).map_err(gone)?;
     thread::spawn(move || {
         // Signal EOF to the agent, whatever ended the copy.
         let _ = relay(&mut input, &mut to_agent);

@@ -89,7 +89,8 @@ impl Agent {
         // The lease needs its own thread: any other may block forever on a dead controller.
         thread::spawn(move || enforce_lease(&watched));
         // Nothing else uses these streams, so bypass the standard library's extra buffering.
-        let (input, mut output) = (dup_as_file(io::stdin())?, dup_as_file(io::stdout())?);
+        let input = dup_as_file(io::stdin())?;
+        let mut output = dup_as_file(io::stdout())?;
         writeln!(output, "\n{HELLO}")?;
         let reconnect_listener = resumable.then(|| reconnect_listener(&folder)).transpose()?;
         let mut reader = MessageReader::new(input);
@@ -127,7 +128,8 @@ impl Agent {
                     }
                 }
                 MessageKind::Request => {
-                    let (agent, request) = (agent.clone(), postcard::from_bytes::<AgentRequest>(body));
+                    let agent = agent.clone();
+                    let request = postcard::from_bytes::<AgentRequest>(body);
                     // Some requests are slow, and must not delay the others.
                     thread::spawn(move || {
                         let reply = request.map_err(Error::failed).and_then(|request| agent.handle(request));
@@ -260,7 +262,8 @@ impl Agent {
         log.seek(SeekFrom::Start(before)).map_err(Error::failed)?;
         let (control_tx, control_rx) = mpsc::channel::<Vec<u8>>();
         if let Some(control) = process.take_control() {
-            let (mut to, mut from) = (control.try_clone().map_err(Error::failed)?, control);
+            let mut to = control.try_clone().map_err(Error::failed)?;
+            let mut from = control;
             thread::spawn(move || {
                 // A failed write means that the process has exited.
                 while control_rx.recv().is_ok_and(|bytes| !bytes.is_empty() && to.write_all(&bytes).is_ok()) {}
@@ -277,7 +280,8 @@ impl Agent {
             });
         }
         let running = Arc::new(ManagedProcess { process, log: Mutex::new(log), log_folder, control_tx });
-        let (agent, followed) = (self.clone(), Arc::downgrade(&running));
+        let agent = self.clone();
+        let followed = Arc::downgrade(&running);
         self.processes.lock().insert(number, running);
         thread::spawn(move || {
             while let Some(running) = followed.upgrade() {

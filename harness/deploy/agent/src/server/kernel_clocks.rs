@@ -115,7 +115,9 @@ fn offset_from_raw(clock: Clock) -> (i64, i64) {
     let now = |id: ClockId| id.now().map_or(0, |time| time.num_nanoseconds());
     let id = [ClockId::CLOCK_REALTIME, ClockId::CLOCK_MONOTONIC, ClockId::CLOCK_BOOTTIME][clock as usize];
     let tried = (0..TRIES).map(|_| {
-        let (before, reading, after) = (now(ClockId::CLOCK_MONOTONIC_RAW), now(id), now(ClockId::CLOCK_MONOTONIC_RAW));
+        let before = now(ClockId::CLOCK_MONOTONIC_RAW);
+        let reading = now(id);
+        let after = now(ClockId::CLOCK_MONOTONIC_RAW);
         (after - before, (before, reading - before.midpoint(after)))
     });
     tried.min().unwrap_or_default().1
@@ -138,9 +140,11 @@ impl Clocks for KernelClocks {
 
     fn read(&self, _: &str, _: ProcessId) -> Result<ClockState, Error> {
         let mut state = self.0.lock();
-        let (skewed, rate_ppm) = (state.skewed.is_some(), state.ppm);
+        let skewed = state.skewed.is_some();
+        let rate_ppm = state.ppm;
         let clocks = Clock::ALL.map(|clock| {
-            let ((at_ns, ahead), baseline) = (offset_from_raw(clock), &mut state.baseline[clock as usize]);
+            let (at_ns, ahead) = offset_from_raw(clock);
+            let baseline = &mut state.baseline[clock as usize];
             if !skewed && (ahead - *baseline).abs() < NOISE_NANOS {
                 *baseline = ahead;
             }

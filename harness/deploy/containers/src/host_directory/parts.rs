@@ -118,7 +118,8 @@ impl Builder<'_> {
                 continue;
             }
             for name in sorted_names(&original)? {
-                let (entry, copied) = (original.join(&name), files.join(&name));
+                let entry = original.join(&name);
+                let copied = files.join(&name);
                 // The user cannot see the status of another user's FUSE mount either.
                 let Some(status) = entry.symlink_metadata().ok().filter(|_| !is_hidden(&entry)) else { continue };
                 if status.is_dir() {

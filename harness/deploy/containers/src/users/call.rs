@@ -119,7 +119,8 @@ impl Target {
                 remote::open(thread, path, if *follows { OFlag::empty() } else { OFlag::O_NOFOLLOW })
             }
             Target::Descriptor(descriptor) => {
-                let (link, flags) = (remote::descriptor_link(thread, *descriptor), OFlag::O_PATH | OFlag::O_CLOEXEC);
+                let link = remote::descriptor_link(thread, *descriptor);
+                let flags = OFlag::O_PATH | OFlag::O_CLOEXEC;
                 nix::fcntl::open(&link, flags, Mode::empty()).map(File::from).map_err(|_| Errno::EBADF)
             }
         }

@@ -73,7 +73,8 @@ impl Credentials {
 
     /// The rules of chown(2).
     pub(super) fn may_change_owner(&self, old: [u32; 2], [user, group]: [u32; 2]) -> bool {
-        let ([own_user, own_group], is_member) = (self.owner(), self.supplementary.contains(&group));
+        let [own_user, own_group] = self.owner();
+        let is_member = self.supplementary.contains(&group);
         let is_own_group = is_member || [UNCHANGED, old[1], own_group].contains(&group);
         self.is_privileged()
             || [user, group] == [UNCHANGED; 2]

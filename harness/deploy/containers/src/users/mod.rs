@@ -66,12 +66,14 @@ pub struct Users {
 impl Users {
     /// The users of the containers of one run, in the order of their images.
     pub fn of_run<'a>(images: impl Iterator<Item = &'a UnpackedImage>) -> io::Result<Vec<Users>> {
-        let (shared, mut indexes) = (Arc::default(), BTreeMap::new());
+        let shared = Arc::default();
+        let mut indexes = BTreeMap::new();
         let create = |image: &'a UnpackedImage| {
             if !indexes.contains_key(&image.0) {
                 indexes.insert(&image.0, Arc::new(image.index()?));
             }
-            let (index, marker) = (Arc::clone(&indexes[&image.0]), marker_of(image)?);
+            let index = Arc::clone(&indexes[&image.0]);
+            let marker = marker_of(image)?;
             let (devices, prefix, owners, new_files) = Default::default();
             Ok(Users { shared: Arc::clone(&shared), index, marker, devices, prefix, owners, new_files })
         };
@@ -178,7 +180,8 @@ impl Users {
             Some(overlay) => self.owners.get(&(overlay, inode)).copied(),
             None => self.shared().owners.get(&(device, inode)).copied(),
         };
-        let (original, kind) = (self.image_file(device, inode), mode & libc::S_IFMT);
+        let original = self.image_file(device, inode);
+        let kind = mode & libc::S_IFMT;
         let is_public = kind == libc::S_IFCHR || mode & libc::S_ISVTX != 0;
         let owner =
             recorded.or(original.map(|file| file.owner)).unwrap_or(if is_public { [0; 2] } else { own.owner() });
@@ -209,7 +212,8 @@ impl Users {
         match status_at(thread, path) {
             Ok(file) => self.image_file(file.device, file.inode).map(|_| self.look_up(own, file).0),
             Err(_) => {
-                let (parent, [user, group]) = (status_at(thread, &path.parent()?.join(".")).ok()?, own.owner());
+                let parent = status_at(thread, &path.parent()?.join(".")).ok()?;
+                let [user, group] = own.owner();
                 Some([user, if parent.mode & libc::S_ISGID == 0 { group } else { self.look_up(own, parent).0[1] }])
             }
         }

@@ -56,7 +56,8 @@ impl Processes {
     /// The result of a call, or `None` if the kernel is to execute it.
     pub(super) fn handle(&mut self, call: SystemCall, mut own: Credentials) -> nix::Result<Option<i64>> {
         let SystemCall { thread, number, args } = call;
-        let ([first, second, third, ..], is_privileged) = (args.map(|argument| argument as u32), own.is_privileged());
+        let [first, second, third, ..] = args.map(|argument| argument as u32);
+        let is_privileged = own.is_privileged();
         let put_each =
             |ids: [u32; 3]| (0..3).try_for_each(|at| remote::write(thread, args[at], &ids[at].to_ne_bytes()));
         match number {
@@ -90,7 +91,8 @@ impl Processes {
     /// `SO_PEERCRED`, by which databases authenticate local users. Errors are left to the kernel.
     fn put_peer(&self, SystemCall { thread, args, .. }: SystemCall) -> Option<()> {
         let peer = getsockopt(&remote::duplicate(thread, args[0] as i32)?, sockopt::PeerCredentials).ok()?.pid();
-        let ([user, group], mut room) = (self.get(Some(peer).filter(|pid| *pid > 1)?).owner(), [0; 4]);
+        let [user, group] = self.get(Some(peer).filter(|pid| *pid > 1)?).owner();
+        let mut room = [0; 4];
         remote::read(thread, args[4], &mut room).ok()?;
         let bytes = [visible_pid(thread, peer) as u32, user, group].map(u32::to_ne_bytes).concat();
         let length = u32::from_ne_bytes(room).min(bytes.len() as u32);

@@ -37,8 +37,10 @@ pub(super) fn put(
     file: &File,
     (owner, links): ([u32; 2], Option<u32>),
 ) -> nix::Result<()> {
-    let (mut bytes, is_statx) = ([0_u8; STATX[0]], call.number == libc::SYS_statx);
-    let (descriptor, buffer) = (file.as_raw_fd(), bytes.as_mut_ptr());
+    let mut bytes = [0_u8; STATX[0]];
+    let is_statx = call.number == libc::SYS_statx;
+    let descriptor = file.as_raw_fd();
+    let buffer = bytes.as_mut_ptr();
     // SAFETY: the buffer has room for either result.
     Errno::result(unsafe {
         match is_statx {

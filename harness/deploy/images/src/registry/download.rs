@@ -28,7 +28,8 @@ pub(super) struct Download<'a> {
 impl<'a> Download<'a> {
     pub(super) fn start(registry: &'a Registry, path: String) -> io::Result<Download<'a>> {
         let response = registry.get(&path, 0)?;
-        let (length, chunk) = (response.content_length(), io::Cursor::default());
+        let length = response.content_length();
+        let chunk = io::Cursor::default();
         Ok(Download { registry, path, length, response, chunk, received: 0, resumed_at: 0, repeated: 0, failures: 0 })
     }
 

@@ -77,7 +77,8 @@ fn intercept(
     if !has_users && !pid_namespace::is_requested(&spec) {
         return Ok(with_disk_of(host, || spawn(spec))?);
     }
-    let (disk, aborts) = (disk_of(host), AbortWatch::default());
+    let disk = disk_of(host);
+    let aborts = AbortWatch::default();
     let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(aborts.clone())];
     handlers.extend(disk.iter().map(duress_disk::call_handler));
     if let Some(users) = users {
@@ -107,7 +108,8 @@ impl Handler for UserCalls {
     }
 
     fn handle(&mut self, call: PendingCall) -> Option<PendingCall> {
-        let (users, disk) = (&mut *self.users.lock(), self.disk.upgrade());
+        let users = &mut *self.users.lock();
+        let disk = self.disk.upgrade();
         let mut handle = || users.handle(SystemCall { thread: call.thread, number: call.number, args: call.args });
         let result = if disk.is_some() { on_isolated_thread(handle) } else { handle() };
         if let Some(disk) = disk {

@@ -53,7 +53,8 @@ fn parse_row(row: &str) -> Option<ClosingSocket> {
         "05" | "06" => false,
         _ => return None,
     };
-    let (local, remote) = (parse_address(local)?, parse_address(remote)?);
+    let local = parse_address(local)?;
+    let remote = parse_address(remote)?;
     (!remote.ip().is_loopback() && remote.ip() != local.ip()).then_some(ClosingSocket { local, remote, is_sending })
 }
 
@@ -75,7 +76,8 @@ fn parse_address(text: &str) -> Option<SocketAddrV4> {
 pub(super) fn forget_all() -> Result<usize, DeployError> {
     let sockets = list()?;
     let peers: BTreeSet<Ipv4Addr> = sockets.iter().map(|socket| *socket.remote.ip()).collect();
-    let (mut add, mut remove) = (NetlinkBatch::default(), NetlinkBatch::default());
+    let mut add = NetlinkBatch::default();
+    let mut remove = NetlinkBatch::default();
     for peer in &peers {
         add.add_address(LOOPBACK_INDEX, *peer, 32);
         remove.remove_address(LOOPBACK_INDEX, *peer, 32);
@@ -90,7 +92,8 @@ fn list() -> Result<Vec<ClosingSocket>, DeployError> {
 }
 
 fn reset_all(sockets: &[ClosingSocket]) -> Result<(), DeployError> {
-    let (deadline, mut left) = (Instant::now() + TIMEOUT, sockets.to_vec());
+    let deadline = Instant::now() + TIMEOUT;
+    let mut left = sockets.to_vec();
     loop {
         // A socket whose address the host has given up cannot be reached, and cannot send either.
         left.retain(|socket| provoke_reset(socket) != Err(Errno::ENETUNREACH));

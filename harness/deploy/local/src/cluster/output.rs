@@ -49,7 +49,8 @@ impl OutputPipe {
 
     /// Returns once the log has all that was written before the call.
     pub(super) fn flush(&self) {
-        let (mut log, mut bytes) = (self.log.lock(), Vec::new());
+        let mut log = self.log.lock();
+        let mut bytes = Vec::new();
         // The only error is that the pipe is empty now. The bytes up to there are kept.
         let _ = (&self.reader).take(MAX_PIPE_BYTES).read_to_end(&mut bytes);
         if let Err(error) = log.write_all(&bytes) {

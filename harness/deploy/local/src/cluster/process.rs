@@ -96,7 +96,8 @@ impl LocalProcess {
             // A failure to kill it would be one more symptom of the error that is returned.
             let _ = child.kill().and_then(|()| child.wait());
         })?;
-        let (tree, paused) = (ProcessTree::new(pid, uts), Mutex::new(false));
+        let tree = ProcessTree::new(pid, uts);
+        let paused = Mutex::new(false);
         Ok(LocalProcess {
             target: Arc::new(SignalTarget { host: host.into(), pid, handle, tree, paused }),
             namespace: namespace.clone(),
@@ -384,7 +385,9 @@ impl LocalProcess {
     }
 
     fn wrong_state(&self, wanted: ProcessState) -> DeployError {
-        let (pid, host, seen) = (self.pid(), self.host().into(), self.state());
+        let pid = self.pid();
+        let host = self.host().into();
+        let seen = self.state();
         DeployError::State { pid, host, wanted, seen, within: STATE_CHANGE_TIMEOUT }
     }
 }

@@ -23,7 +23,8 @@ pub(super) fn state(pid: u32, clock: Option<&HostClock>) -> io::Result<ProcessSt
         Err(e) if is_missing(&e) => return Ok(ProcessState::Gone),
         Err(e) => return Err(e),
     };
-    let (mut seen, mut traced) = (ProcessState::Gone, false);
+    let mut seen = ProcessState::Gone;
+    let mut traced = false;
     for task in tasks {
         let letter = match task.and_then(|task| fs::read(task.path().join("stat"))) {
             Ok(stat) => state_letter(&stat)?,

@@ -181,7 +181,8 @@ fn mount_fuse() -> i64 {
             return -1;
         }
         let flags = libc::MS_NOSUID | libc::MS_NODEV;
-        let (name, kind) = (c"duress".as_ptr(), c"fuse".as_ptr());
+        let name = c"duress".as_ptr();
+        let kind = c"fuse".as_ptr();
         libc::mount(name, c"/proc".as_ptr(), kind, flags, options.as_ptr().cast()).into()
     }
 }

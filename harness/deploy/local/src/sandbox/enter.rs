@@ -49,7 +49,8 @@ pub fn enter(args: &[OsString], network: Network) -> Result<SandboxProcess, Depl
     let start = move_to_high_fd(start)?;
     let lifeline_inside = move_to_high_fd(lifeline_inside)?;
 
-    let (args, env) = (pointers(&image.args), pointers(&image.env));
+    let args = pointers(&image.args);
+    let env = pointers(&image.env);
     // SAFETY: `exec_init` makes only system calls on memory prepared above.
     let cloned = unsafe {
         namespaces::clone(network, || exec_init(&args, &env, start.as_raw_fd(), lifeline_inside.as_raw_fd()))
@@ -233,7 +234,8 @@ fn exec_init(args: &[*const c_char], env: &[*const c_char], start: RawFd, lifeli
 /// # Safety
 /// Nothing may use the others again: only for a child that is about to execute something else.
 unsafe fn close_except(one: RawFd, other: RawFd) {
-    let (low, high) = (one.min(other) as u32, one.max(other) as u32);
+    let low = one.min(other) as u32;
+    let high = one.max(other) as u32;
     for (first, last) in [(3, low - 1), (low + 1, high - 1), (high + 1, u32::MAX)] {
         if first <= last {
             // SAFETY: a system call without pointers. The caller guarantees that the descriptors are unused.

@@ -97,7 +97,8 @@ fn mount_fresh_proc() -> Result<(), DeployError> {
 /// Mounts a private /dev/shm, so that killed processes leak no shared memory. Existing subdirectories stay visible,
 /// because the run directory may be in one.
 fn mount_own_shared_memory() -> io::Result<()> {
-    let (shared, nothing) = (Path::new("/dev/shm"), None::<&str>);
+    let shared = Path::new("/dev/shm");
+    let nothing = None::<&str>;
     let covered = File::open(shared)?;
     let machine = format!("/proc/self/fd/{}", covered.as_raw_fd());
     mount(Some("tmpfs"), shared, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=1777"))?;

@@ -31,7 +31,8 @@ const ALL: i32 = libc::CLONE_NEWUSER
 /// The parent may be multithreaded, so `child` must make only async-signal-safe calls (signal-safety(7)) and must not
 /// unwind.
 pub(crate) unsafe fn clone(network: Network, child: impl Fn() -> i32) -> Result<(u32, bool), Errno> {
-    let (root, own) = (geteuid().is_root(), network == Network::Overlay);
+    let root = geteuid().is_root();
+    let own = network == Network::Overlay;
     let all = if own { ALL } else { ALL & !libc::CLONE_NEWNET };
     let with_users = || {
         // SAFETY: the caller upholds the same contract.
@@ -70,7 +71,8 @@ unsafe fn clone_with(flags: i32, child: &impl Fn() -> i32) -> Result<u32, Errno>
 /// Root gets an identity mapping, so that other users' files stay accessible. Any other user is mapped to root inside
 /// the namespace.
 pub(crate) fn map_users(pid: u32) -> Result<(), DeployError> {
-    let (uid, gid) = (geteuid(), getegid());
+    let uid = geteuid();
+    let gid = getegid();
     if uid.is_root() && map_identically(pid).is_ok() {
         return Ok(());
     }
@@ -93,7 +95,9 @@ fn map_identically(pid: u32) -> io::Result<()> {
             .lines()
             .filter_map(|line| {
                 let mut fields = line.split_ascii_whitespace();
-                let (first, _, count) = (fields.next()?, fields.next()?, fields.next()?);
+                let first = fields.next()?;
+                let _ = fields.next()?;
+                let count = fields.next()?;
                 Some(format!("{first} {first} {count}\n"))
             })
             .collect();

@@ -181,7 +181,8 @@ fn hosts() {
     // This thread has stayed where it was.
     assert!(UdpSocket::bind((Ipv4Addr::new(10, 86, 0, 2), 4002)).is_err());
     // A host that moves is found at its new address only, and its links are probed there.
-    let (old, silence) = (Ipv4Addr::new(10, 86, 0, 2), Duration::from_millis(100));
+    let old = Ipv4Addr::new(10, 86, 0, 2);
+    let silence = Duration::from_millis(100);
     assert!(local.is_reachable("n1", old, TIMEOUT).expect("a host"));
     let new = local.renumber("n2").expect("another address");
     assert_eq!((new, local.address("n2")), (Ipv4Addr::new(10, 86, 1, 2), Some(new)));
@@ -273,7 +274,8 @@ fn signals(directory: &Path) {
     let status = fs::read_to_string(format!("{proc}/status")).expect("a status");
     assert!(status.contains("State:\tT (stopped)"), "{status}");
     // A stopped process uses no CPU time.
-    let (before, own) = (process.cpu_time(), cpu_time_self());
+    let before = process.cpu_time();
+    let own = cpu_time_self();
     assert!(before > Duration::ZERO);
     while cpu_time_self() - own < Duration::from_millis(20) {
         std::hint::spin_loop();
@@ -401,7 +403,8 @@ fn limits(directory: &Path) {
     for command in ["open", "open", "open", "close first"] {
         assert_eq!(request(command), "ok", "{command}");
     }
-    let (open, before) = (Resource::Descriptors, process.limit(Resource::Descriptors).expect("a limit"));
+    let open = Resource::Descriptors;
+    let before = process.limit(Resource::Descriptors).expect("a limit");
     let used = process.used(open).expect("a number");
     let limit = process.limit_with_spare(open, 2).expect("a number");
     process.set_limit(open, Some(limit)).expect("it can be limited");

@@ -68,7 +68,8 @@ fn consume_resources() -> ExitCode {
     // SAFETY: `LocalCluster::spawn` put the channel there, and nothing else in this program uses it.
     let control = unsafe { UnixStream::from_raw_fd(3) };
     let mut answer = control.try_clone().expect("the control channel can be duplicated");
-    let (mut files, mut memory) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut memory = Vec::new();
     for command in BufReader::new(control).lines() {
         let result = match command.expect("a command").split_once(' ') {
             None => fs::File::open("/dev/null").map(|file| files.push(file)).map_err(|e| e.to_string()),

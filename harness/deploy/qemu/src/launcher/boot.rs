@@ -92,7 +92,8 @@ impl RootFileSystem {
         static MAKING: Mutex<()> = Mutex::new(());
         let _making = MAKING.lock();
         let tree = broker::own_directory().map_err(|e| e.to_string())?.join(format!("root-{}", disk_modules.len()));
-        let (disk, archive) = (tree.with_extension("ext4"), tree.with_extension("cpio"));
+        let disk = tree.with_extension("ext4");
+        let archive = tree.with_extension("cpio");
         if !disk.is_file() && !archive.is_file() {
             let entries = entries(kernel, disk_modules)?;
             // Also fall back to an initramfs if `mke2fs` is missing.
@@ -113,7 +114,8 @@ impl RootFileSystem {
 type Entry = (String, Option<Vec<u8>>);
 
 fn entries(kernel: &Kernel, disk_modules: &[&str]) -> Result<Vec<Entry>, String> {
-    let (folder, modules) = (&INSTALL_DIR[1..], &MODULES[1..]);
+    let folder = &INSTALL_DIR[1..];
+    let modules = &MODULES[1..];
     let mut all =
         Vec::from(["dev", "proc", "sys", "tmp", "etc", "run", folder, modules].map(|name| (name.into(), None)));
     let program = ExecutableBundle::current()?.relocate(INSTALL_DIR).files;

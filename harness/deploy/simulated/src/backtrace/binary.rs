@@ -61,10 +61,12 @@ impl Binary {
         let segments = FileHeader64::<LE>::parse(&*bytes).ok()?.program_headers(LE, &*bytes).ok()?;
         let loaded = segments.iter().filter(|segment| segment.p_type(LE) == elf::PT_LOAD);
         let mut rest = loaded.skip_while(|segment| !segment.p_flags(LE).contains(elf::PF_X));
-        let (code, data) = (rest.next()?, rest.next()?);
+        let code = rest.next()?;
+        let data = rest.next()?;
         let code_offset = code.p_offset(LE);
         let code = code.p_vaddr(LE)..code.p_vaddr(LE).checked_add(code.p_memsz(LE))?;
-        let (name, data_start) = (path.file_name()?.to_string_lossy().into_owned(), data.p_vaddr(LE) / PAGE * PAGE);
+        let name = path.file_name()?.to_string_lossy().into_owned();
+        let data_start = data.p_vaddr(LE) / PAGE * PAGE;
         Some(Binary { name, bytes, version, inflated: OnceCell::new(), code, code_offset, data_start })
     }
 
@@ -112,7 +114,8 @@ impl Binary {
 
     /// The rules that give the caller's registers at an instruction.
     pub(super) fn row(&self, address: u64) -> Option<UnwindTableRow<usize>> {
-        let ((table, bases), mut context) = (self.unwind_table()?, UnwindContext::new());
+        let (table, bases) = self.unwind_table()?;
+        let mut context = UnwindContext::new();
         table.unwind_info_for_address(&bases, &mut context, address, EhFrame::cie_from_offset).ok().cloned()
     }
 
@@ -136,7 +139,8 @@ impl Binary {
     fn described(&self, address: u64) -> Option<Vec<(Option<String>, Option<String>)>> {
         let load = |id: SectionId| Ok::<_, ()>(self.debug_section(id));
         let context = addr2line::Context::from_dwarf(Dwarf::load(load).ok()?).ok()?;
-        let (mut frames, mut described) = (context.find_frames(address).skip_all_loads().ok()?, Vec::new());
+        let mut frames = context.find_frames(address).skip_all_loads().ok()?;
+        let mut described = Vec::new();
         while let Ok(Some(frame)) = frames.next() {
             let name = frame.function.and_then(|function| Some(function.demangle().ok()?.into_owned()));
             described.push((name, frame.location.and_then(|at| Some(format!("{}:{}", at.file?, at.line?)))));

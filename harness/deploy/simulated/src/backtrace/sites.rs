@@ -98,7 +98,8 @@ impl Functions<'_> {
     fn with_callees(&self, name: &str) -> Vec<&Function> {
         let is_named = |function: &&Function| function.name.as_ref().is_some_and(|own| has_name(own, name));
         let mut found: Vec<&Function> = self.all.iter().filter(is_named).collect();
-        let (limit, mut next) = (found.len() + MAX_CALLEES, 0);
+        let limit = found.len() + MAX_CALLEES;
+        let mut next = 0;
         while next < found.len() {
             for (_, operation) in self.binary.operations(&found[next].addresses) {
                 if let Operation::Call(target) = operation
@@ -127,7 +128,8 @@ impl Functions<'_> {
     fn add_sample(&self, seed: u64, bias: u64, sample: &mut Vec<Site>) {
         let mut order: Vec<&Function> = self.all.iter().collect();
         order.sort_by_cached_key(|function| (!function.is_own, mix(seed, [function.addresses.start])));
-        let (limit, mut decoded) = (sample.len() + MAX_SITES, 0);
+        let limit = sample.len() + MAX_SITES;
+        let mut decoded = 0;
         for function in order {
             if decoded >= MAX_DECODED_BYTES || sample.len() >= limit {
                 break;

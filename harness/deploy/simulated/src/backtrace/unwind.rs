@@ -185,7 +185,8 @@ impl Unwinder {
 
     /// The addresses of a place or of the functions with this name, in the binaries that a process has mapped.
     pub(super) fn entries(&mut self, tid: Tid, function: &str) -> BTreeSet<u64> {
-        let (place, mut entries) = (Place::parse(function), BTreeSet::new());
+        let place = Place::parse(function);
+        let mut entries = BTreeSet::new();
         // The other libraries can have hundreds of megabytes.
         let is_wanted = |path: &Path| place.is_none_or(|place| path.ends_with(place.file));
         self.each_binary(tid, &is_wanted, &mut |_, binary, bias| {

@@ -66,7 +66,8 @@ impl Coverage {
 
     /// The results of this subsystem and its clones.
     pub(crate) fn results(&self) -> BlockCoverage {
-        let (mut bursts, (reached, known)) = (self.bursts.take(), self.store.totals().unwrap_or_default());
+        let mut bursts = self.bursts.take();
+        let (reached, known) = self.store.totals().unwrap_or_default();
         let origin = self.origin.time().unwrap_or(0);
         bursts.iter_mut().for_each(|burst| burst.at_ns = burst.at_ns.saturating_sub(origin));
         BlockCoverage { bursts, reached, known }
@@ -96,7 +97,8 @@ impl Coverage {
             one.image.pages.contains(&offset).then(|| (one.clone(), offset))
         };
         let Some((Mapped { image, file, .. }, offset)) = mapped.rev().find_map(locate) else { return Ok(false) };
-        let (block, is_armed) = (image.block_hash(offset), || cx.get(tid, address) == Ok(BREAKPOINT));
+        let block = image.block_hash(offset);
+        let is_armed = || cx.get(tid, address) == Ok(BREAKPOINT);
         let is_first_fault = self.faulted.insert(block);
         if !is_armed() {
             // Another run may have removed the breakpoint since the fault. A fault of the program's own recurs.

@@ -72,7 +72,8 @@ impl Store {
     /// The image of a file, unless it has no blocks.
     pub(super) fn image(&self, file: &Path) -> io::Result<Option<Rc<Image>>> {
         let metadata = fs::metadata(file)?;
-        let (version, mut images) = (version(&metadata), self.images.borrow_mut());
+        let version = version(&metadata);
+        let mut images = self.images.borrow_mut();
         if !images.contains_key(&version) && metadata.is_file() && metadata.len() <= self.max_bytes {
             let original = File::open(file)?;
             let image = locked(&self.directory, || self.load(original, &metadata));
@@ -82,7 +83,8 @@ impl Store {
     }
 
     fn load(&self, original: File, metadata: &Metadata) -> io::Result<Option<Image>> {
-        let (name, mut contents) = (self.path(version(metadata), NAME), Vec::new());
+        let name = self.path(version(metadata), NAME);
+        let mut contents = Vec::new();
         let hash = match fs::read(&name).ok().and_then(|bytes| bytes.try_into().ok()) {
             Some(bytes) => u64::from_le_bytes(bytes),
             None => {
@@ -95,7 +97,8 @@ impl Store {
                 hash
             }
         };
-        let (copy, reached) = (self.path(hash, PATCHED_CODE_EXTENSION), self.path(hash, REACHED));
+        let copy = self.path(hash, PATCHED_CODE_EXTENSION);
+        let reached = self.path(hash, REACHED);
         if !copy.exists() {
             if !reached.exists() && self.lists()?.len() >= MAX_IMAGES {
                 return Ok(None);
@@ -144,7 +147,8 @@ impl Store {
     pub(super) fn totals(&self) -> io::Result<(u64, u64)> {
         self.lists()?.into_iter().try_fold((0, 0_u64), |(reached, known), path| {
             let list = File::open(path)?;
-            let ([.., blocks], bytes) = (header(&list)?, list.metadata()?.len());
+            let [.., blocks] = header(&list)?;
+            let bytes = list.metadata()?.len();
             Ok((reached + bytes.saturating_sub(size_of::<Header>() as u64) / 4, known.saturating_add(blocks)))
         })
     }

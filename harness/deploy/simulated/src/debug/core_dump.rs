@@ -36,7 +36,8 @@ impl Mapping {
         let hex = |text| u64::from_str_radix(text, 16).ok();
         let mut fields = line.splitn(6, ' ');
         let (start, end) = fields.next()?.split_once('-')?;
-        let (permissions, offset) = (fields.next()?, hex(fields.next()?)?);
+        let permissions = fields.next()?;
+        let offset = hex(fields.next()?)?;
         let name = fields.nth(2).unwrap_or_default().trim_start();
         let flag = |letter, flag| if permissions.contains(letter) { flag } else { 0 };
         let modified = permissions.ends_with('s') || name.ends_with(" (deleted)") || name == "[vdso]";
@@ -105,7 +106,8 @@ pub(super) fn write(pid: i32, threads: &[i32], path: &Path) -> io::Result<()> {
     for thread in threads {
         notes.extend(thread_notes(*thread)?);
     }
-    let (offset, stored) = (dump.stream_position()?, notes.len() as u64);
+    let offset = dump.stream_position()?;
+    let stored = notes.len() as u64;
     segments.insert(0, Segment { kind: libc::PT_NOTE, flags: 0, addresses: 0..0, offset, stored });
     dump.write_all(&notes)?;
 
@@ -129,7 +131,8 @@ fn copy(mapping: &Mapping, memory: &File, dump: &mut File) -> io::Result<Vec<Seg
     };
     let empty =
         |start, offset| Segment { kind: libc::PT_LOAD, flags: mapping.flags, addresses: start..end, offset, stored: 0 };
-    let (mut segments, mut current) = (Vec::new(), empty(start, dump.stream_position()?));
+    let mut segments = Vec::new();
+    let mut current = empty(start, dump.stream_position()?);
     for address in (start..copy_until).step_by(CHUNK as usize) {
         let mut bytes = vec![0; CHUNK.min(copy_until - address) as usize];
         // Pages beyond the end of a file cannot be read, and stay zero.
@@ -180,7 +183,8 @@ fn process_info(pid: i32, proc: &Path) -> io::Result<[u8; 136]> {
 }
 
 fn mapped_files(mappings: &[Mapping]) -> Vec<u8> {
-    let (mut words, mut names) = (vec![0, PAGE], Vec::new());
+    let mut words = vec![0, PAGE];
+    let mut names = Vec::new();
     for Mapping { addresses, file, .. } in mappings {
         let Some((name, offset)) = file else { continue };
         words[0] += 1;
@@ -192,7 +196,8 @@ fn mapped_files(mappings: &[Mapping]) -> Vec<u8> {
 
 /// `struct elf_prstatus`, with `pr_pid`, `pr_reg` and `pr_fpvalid`, followed by the floating-point registers.
 fn thread_notes(thread: i32) -> io::Result<Vec<u8>> {
-    let (mut status, mut floating_point) = ([0; 336], [0; 512]);
+    let mut status = [0; 336];
+    let mut floating_point = [0; 512];
     status[32..36].copy_from_slice(&thread.to_le_bytes());
     match read_registers(thread, NT_PRSTATUS, &mut status[112..328]) {
         // A thread that waits for its vfork child is inside the kernel, not in a ptrace stop.

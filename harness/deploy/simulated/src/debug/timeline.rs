@@ -58,7 +58,8 @@ impl Timeline {
 
     pub(super) fn packet(&mut self, Packet { time, from, to, kind, dropped, payload, .. }: &Packet) {
         if *kind == PacketKind::Data && !dropped && from.0 != to.0 {
-            let (ports, bytes) = ((from.1, to.1), payload.len());
+            let ports = (from.1, to.1);
+            let bytes = payload.len();
             self.push(*time, &from.0, TimelineEvent::Message { to: to.0.to_string(), ports, bytes }, None);
         }
     }

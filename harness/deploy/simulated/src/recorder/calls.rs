@@ -56,7 +56,8 @@ impl Record {
                 (stored_path(cx, call)?, self.write_of(cx, call, &[[second, third]]))
             }
             libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 => {
-                let (path, mut buffers) = (stored_path(cx, call)?, Vec::new());
+                let path = stored_path(cx, call)?;
+                let mut buffers = Vec::new();
                 for index in 0..third.min(MAX_BUFFERS) {
                     buffers.push(cx.get(call.tid, second.wrapping_add(16 * index)).ok()?);
                 }
@@ -69,7 +70,8 @@ impl Record {
 
     /// `buffers` has addresses and lengths.
     fn write_of(&self, cx: &Context, call: &Call, buffers: &[[u64; 2]]) -> FileChange {
-        let (mut start, mut length) = (Vec::new(), 0_u64);
+        let mut start = Vec::new();
+        let mut length = 0_u64;
         for &[address, size] in buffers {
             let wanted = (MAX_READ_BYTES - start.len()).min(size as usize);
             start.extend(cx.read_vec(call.tid, address, wanted).unwrap_or_default());

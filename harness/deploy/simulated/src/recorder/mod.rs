@@ -191,7 +191,8 @@ impl Subsystem for Recorder {
             record.programs.remove(&pid);
             return;
         }
-        let (host, program) = (cx.host(pid), SmolStr::from(record.text(name.as_bytes(), MAX_DATA_BYTES)));
+        let host = cx.host(pid);
+        let program = SmolStr::from(record.text(name.as_bytes(), MAX_DATA_BYTES));
         record.programs.insert(pid, (host, program.clone()));
         record.push_on(cx, host, Detail::Start { pid, program }, 0);
     }

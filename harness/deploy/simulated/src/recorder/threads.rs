@@ -29,7 +29,8 @@ impl Record {
             }
             for mut goroutine in self.callers.blocked_goroutines(cx, pid) {
                 goroutine.stack.truncate(MAX_FRAMES);
-                let (state, stack) = (ThreadState::Goroutine(goroutine.wait), goroutine.stack);
+                let state = ThreadState::Goroutine(goroutine.wait);
+                let stack = goroutine.stack;
                 let snapshot = ThreadSnapshot { tid: pid, program: program.clone(), state, stack };
                 self.push_on(cx, host, Detail::Thread(snapshot), 0);
             }

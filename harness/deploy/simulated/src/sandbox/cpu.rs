@@ -20,7 +20,8 @@ pub(crate) struct CpuClaim {
 /// Calls `start` while pinned to the CPU with the fewest claims. Processes that it starts stay on that CPU.
 pub(crate) fn on_free_cpu<T>(start: impl FnOnce() -> T) -> nix::Result<(T, CpuClaim)> {
     let this_thread = Pid::from_raw(0);
-    let (allowed, current) = (sched_getaffinity(this_thread)?, sched_getcpu()?);
+    let allowed = sched_getaffinity(this_thread)?;
+    let current = sched_getcpu()?;
     // The current CPU comes first, because the kernel chose it with knowledge of other programs' load.
     let cpus = || (current..CpuSet::count()).chain(0..current).filter(|cpu| allowed.is_set(*cpu) == Ok(true));
     let claim = |cpu: usize, slot: usize| {

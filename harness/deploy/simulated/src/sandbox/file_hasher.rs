@@ -106,7 +106,8 @@ impl FileHasher {
     }
 
     fn add_contents(&mut self, file: &Path) -> io::Result<()> {
-        let (mut file, mut buffer) = (File::open(file)?, [0; 1 << 16]);
+        let mut file = File::open(file)?;
+        let mut buffer = [0; 1 << 16];
         while self.bytes <= MAX_HASHED_BYTES {
             let length = file.read(&mut buffer)?;
             if length == 0 {

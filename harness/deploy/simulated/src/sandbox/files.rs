@@ -36,7 +36,8 @@ pub(super) fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
     let mut pending = vec![(source.to_owned(), target.to_owned())];
     while let Some((source, target)) = pending.pop() {
         for entry in sorted_entries(&source)? {
-            let (file, copy) = (entry.symlink_metadata()?, target.join(entry.file_name().unwrap_or_default()));
+            let file = entry.symlink_metadata()?;
+            let copy = target.join(entry.file_name().unwrap_or_default());
             if file.is_dir() {
                 fs::create_dir_all(&copy)?;
                 pending.push((entry, copy));

@@ -17,7 +17,8 @@ const REAL: [&str; 6] = ["cap_last_cap", "domainname", "hostname", "osrelease", 
 
 /// The sections of the CPUs, which are the cores of one package and share its last cache.
 fn describe_cpus(count: u32) -> String {
-    let (list, mask) = (if count > 1 { format!("0-{}", count - 1) } else { "0".into() }, (1_u64 << count) - 1);
+    let list = if count > 1 { format!("0-{}", count - 1) } else { "0".into() };
+    let mask = (1_u64 << count) - 1;
     let core = |cpu: u32| {
         let own = 1_u64 << cpu;
         format!(

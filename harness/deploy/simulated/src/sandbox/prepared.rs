@@ -51,7 +51,8 @@ pub(super) fn complete_copy(original: &Path, copy: &Path) -> io::Result<Option<S
     while let Some(directory) = pending.pop() {
         for entry in fs::read_dir(original.join(&directory))? {
             let entry = entry?;
-            let (path, file) = (directory.join(entry.file_name()), entry.metadata()?);
+            let path = directory.join(entry.file_name());
+            let file = entry.metadata()?;
             if file.is_symlink() {
                 continue;
             }

@@ -135,7 +135,8 @@ fn move_in_text(text: &str, surroundings: &Surroundings) -> String {
     // One layer may lie inside another.
     layers.sort_by_key(|(source, _)| std::cmp::Reverse(source.len()));
     let is_separator = |c: char| c.is_whitespace() || "\"'`=:;,|&<>()[]{}".contains(c);
-    let (mut moved, mut done) = (String::new(), 0);
+    let mut moved = String::new();
+    let mut done = 0;
     for (start, _) in text.match_indices('/') {
         if start < done || !text[..start].chars().next_back().is_none_or(is_separator) {
             continue;

@@ -44,7 +44,9 @@ pub fn check_detailed(input: Input, options: &Options) -> Result<CheckedHistory,
     let settings = &options.settings(DEFAULT_BUDGET);
     applicable::require_obeyed(&options.models.iter().map(Model::checker).collect::<Vec<_>>(), settings)?;
     let timer = Timer::start(settings.budget.time);
-    let (name, plan, models) = (input.name(), doubt::reporting(&options.reading), options.models.clone());
+    let name = input.name();
+    let plan = doubt::reporting(&options.reading);
+    let models = options.models.clone();
     let Some(read) = timer.run(move || read_for_models(&input, plan, &models))? else {
         let read = ReadHistory {
             name,
@@ -213,7 +215,10 @@ fn check_models(
         return Err(Error::Usage(format!("{} has a fixed initial state and does not accept --initial", model.name())));
     }
     let check = |model: &Model| {
-        let (start, owned, history, settings) = (Instant::now(), model.clone(), history.clone(), settings.clone());
+        let start = Instant::now();
+        let owned = model.clone();
+        let history = history.clone();
+        let settings = settings.clone();
         let report = timer.run(move || {
             let packed = owned.built_in_name().and_then(|name| check_packed(name, &history, &settings, timer));
             packed.unwrap_or_else(|| check_expanded(owned.checker(), &history, &settings, timer))

@@ -21,14 +21,16 @@ fn outcome(text: &str, flags: &str) -> String {
 /// `expected` is a verdict, optionally followed by a colon and a part of the message.
 #[track_caller]
 fn expect(text: &str, flags: &str, expected: &str) {
-    let (found, (verdict, part)) = (outcome(text, flags), expected.split_once(": ").unwrap_or((expected, "")));
+    let found = outcome(text, flags);
+    let (verdict, part) = expected.split_once(": ").unwrap_or((expected, ""));
     assert!(found.starts_with(verdict) && found.contains(part), "expected {expected}, found {found}\n{text}{flags}");
 }
 
 /// Sequential Porcupine records on one key, from `input -> output; …`. `'` stands for `"`.
 fn porcupine(operations: &str) -> String {
     let record = |(at, operation): (usize, &str)| {
-        let ((input, output), call) = (operation.split_once("->").unwrap(), at * 10);
+        let (input, output) = operation.split_once("->").unwrap();
+        let call = at * 10;
         format!("{{'Call':{call},'Return':{},'Input':{{'Key':'k',{input}}},'Output':{{{output}}}}}\n", call + 5)
     };
     operations.split(';').enumerate().map(record).collect::<String>().replace('\'', "\"")
@@ -44,7 +46,8 @@ fn csv(heading: &str, rows: &str) -> String {
 fn edn(operations: &str) -> String {
     let pair = |(process, operation): (usize, &str)| {
         let words: Vec<&str> = operation.split_whitespace().collect();
-        let (f, extra) = (words[0], words[3..].join(" "));
+        let f = words[0];
+        let extra = words[3..].join(" ");
         let entry = |kind, value: &str| {
             format!("{{:process {process} :type :{kind} :f :{f} :value {} {extra}}}\n", value.replace('_', " "))
         };
@@ -228,7 +231,8 @@ fn an_unclear_operation_never_makes_a_valid_history_invalid() {
         ("mutex", "semaphore"),
     ];
     for (model, name) in duress_synth::models().into_iter().map(|model| (model, model)).chain(others) {
-        let (checker, settings) = (Model::named(name).unwrap(), Settings { permits: Some(1), ..Settings::default() });
+        let checker = Model::named(name).unwrap();
+        let settings = Settings { permits: Some(1), ..Settings::default() };
         let verdict = |history: &Imported| {
             duress_checker_api::run_checker(checker.checker(), &Run::imported(history), &settings).verdict
         };

@@ -39,7 +39,8 @@ fn packed_histories_get_the_reports_of_their_operations() {
     ] {
         let history = packed(model, &request, format);
         let isolation = request.level.map_or(Levels::default(), |_| Levels::single(Level::Causal));
-        let (settings, timer) = (Settings { isolation, ..Settings::default() }, Timer::start(Duration::from_secs(60)));
+        let settings = Settings { isolation, ..Settings::default() };
+        let timer = Timer::start(Duration::from_secs(60));
         let report = check_packed(model, &history, &settings, timer).unwrap_or_else(|| panic!("{model} in {format:?}"));
         let expanded = check_expanded(models::named(model).unwrap(), &history, &settings, timer);
         assert_eq!(report, expanded, "{format:?}");
@@ -115,7 +116,8 @@ fn bytes_and_operations_get_the_same_verdict() {
 
 #[test]
 fn malformed_operations_and_ineffective_options_are_refused() {
-    let (mut unsorted, mut backwards) = (stale_read(), stale_read());
+    let mut unsorted = stale_read();
+    let mut backwards = stale_read();
     unsorted.operations.swap(0, 1);
     backwards.operations[1].completed = backwards.operations[0].completed;
     let reading = ReadOptions { excerpt: true, ..ReadOptions::default() };

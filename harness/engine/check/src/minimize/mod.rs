@@ -122,7 +122,8 @@ mod tests {
             ("register", "sequential"),
         ];
         for (model, checker) in duress_synth::models().into_iter().map(|model| (model, model)).chain(others) {
-            let (checker, time) = (&Model::named(checker).unwrap(), Duration::from_secs(60));
+            let checker = &Model::named(checker).unwrap();
+            let time = Duration::from_secs(60);
             let mut valid = 0;
             for seed in 0..20 {
                 let request =

@@ -79,7 +79,8 @@ impl<'a> Projection<'a> {
 
     /// The reads and the elements of the `kept` operations, each in order of appearance.
     pub(super) fn removable(&self, kept: &[bool]) -> [Vec<Removable<'a>>; 2] {
-        let (mut reads, mut elements) = (Vec::new(), Vec::new());
+        let mut reads = Vec::new();
+        let mut elements = Vec::new();
         let mut seen = BTreeSet::new();
         let mut note = |key, values: &'a [Value]| {
             elements.extend(values.iter().map(|value| Removable::Element(key, value)).filter(|one| seen.insert(*one)));
@@ -185,7 +186,8 @@ fn set_access(operation: &Operation) -> Option<Access<'_>> {
 }
 
 fn queue_access(operation: &Operation) -> Option<Access<'_>> {
-    let (argument, result) = (&operation.op.value, returned(operation));
+    let argument = &operation.op.value;
+    let result = returned(operation);
     let is_indeterminate = operation.outcome == Outcome::Info;
     // The suffixes select an end of the queue: `push-front`, `extract-min`.
     match operation.op.name().split('-').next()? {

@@ -49,8 +49,8 @@ pub(super) struct Reduction<'a> {
 
 impl<'a> Reduction<'a> {
     pub(super) fn new(model: &'a Model, original: &'a Imported, time: Duration) -> Self {
-        let (opaque, kept) =
-            (model.built_in_name().is_some_and(|name| OPAQUE.contains(&name)), vec![true; original.operations.len()]);
+        let opaque = model.built_in_name().is_some_and(|name| OPAQUE.contains(&name));
+        let kept = vec![true; original.operations.len()];
         let projection = model.built_in_name().and_then(|name| Projection::new(name, &original.operations));
         Reduction {
             model,
@@ -147,7 +147,8 @@ impl<'a> Reduction<'a> {
 
     /// Removes the suffix after the violation.
     fn truncate_suffix(&mut self) {
-        let (mut low, mut high) = (0, self.original.entries + 1);
+        let mut low = 0;
+        let mut high = self.original.entries + 1;
         while high - low > 1 && Instant::now() < self.deadline {
             let middle = low + (high - low) / 2;
             let kept = self.original.operations.iter().zip(&self.kept);
@@ -251,7 +252,8 @@ impl<'a> Reduction<'a> {
             if matches!(event.kind, EventKind::Header(_) | EventKind::Phase { .. }) {
                 return Some((index as u64, event.clone()));
             }
-            let (at, mut event) = (*owners.get(&(index as u64))?, event.clone());
+            let at = *owners.get(&(index as u64))?;
+            let mut event = event.clone();
             match &mut event.kind {
                 EventKind::Invoke(invocation) => project(at, &mut invocation.op.value),
                 EventKind::Complete(completion) => {

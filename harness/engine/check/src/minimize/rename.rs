@@ -17,7 +17,8 @@ fn letters(number: u32) -> String {
 pub(super) fn renamed(history: &Imported) -> Imported {
     let mut names: BTreeMap<Value, Value> = BTreeMap::new();
     let mut history = history.clone();
-    let (mut numbers, mut texts) = (0, 0);
+    let mut numbers = 0;
+    let mut texts = 0;
     let mut name = |value: &mut Value| {
         rename(value, &mut |leaf| {
             let known = names.entry(leaf.clone()).or_insert_with(|| match &*leaf {

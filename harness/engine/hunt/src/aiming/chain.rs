@@ -83,7 +83,8 @@ impl<'a> Chain<'a> {
         input: ScriptInput,
         spare_nodes: usize,
     ) -> Self {
-        let (random, kinds) = (Random::new(input.seed), swarm::some_kinds(&space.kinds, input.seed.derive("kinds")));
+        let random = Random::new(input.seed);
+        let kinds = swarm::some_kinds(&space.kinds, input.seed.derive("kinds"));
         let (faults, origin, active, ended) = Default::default();
         Chain { space, model, input, random, kinds, spare_nodes, faults, origin, active, ended }
     }
@@ -113,7 +114,8 @@ impl<'a> Chain<'a> {
 
     /// Adds faults until the round is full.
     pub(super) fn extend(&mut self) {
-        let (min, max) = (self.space.tuning.min_faults.max(1.0), self.space.tuning.max_faults);
+        let min = self.space.tuning.min_faults.max(1.0);
+        let max = self.space.tuning.max_faults;
         let count = if min < max { self.random.next().log_uniform(min, max).round() } else { max };
         for _ in 0..count as usize {
             let Some(kind) = self.choose_kind(Self::has_room_for) else { break };
@@ -139,7 +141,8 @@ impl<'a> Chain<'a> {
         let (fault, duration) = self.draw_fault(kind, focus)?;
         let is_crash_point = matches!(event, Some(ExpectedEvent { class: EventClass::Disk(..), .. }));
 
-        let (Anchor { since: when, delay, at, .. }, lag) = (anchor, self.lag());
+        let Anchor { since: when, delay, at, .. } = anchor;
+        let lag = self.lag();
         let start = match event {
             Some(ExpectedEvent { class, wait: expected, .. }) => {
                 let timeout = Duration::from_millis((expected * 3 / 2 + self.input.failover / 5).as_millis() as u64);
@@ -158,7 +161,8 @@ impl<'a> Chain<'a> {
 
     /// The least tried class of a random category, among those that follow a situation within `max_wait`.
     fn choose_event(&mut self, kind: Kind, situation: Situation, max_wait: Duration) -> Option<ExpectedEvent> {
-        let (tuning, failover) = (&self.space.tuning, self.input.failover);
+        let tuning = &self.space.tuning;
+        let failover = self.input.failover;
         let mut candidates = self.model.expected(situation, tuning.min_likelihood, failover);
         candidates.retain(|event| event.wait <= failover.mul_f64(tuning.max_wait).min(max_wait));
         let category = self.choose_category(candidates.iter().map(|event| &event.class))?;
@@ -221,7 +225,8 @@ impl<'a> Chain<'a> {
             return None;
         }
         // Scenario files have microseconds.
-        let (left, number) = (Duration::from_micros(left.as_micros() as u64), self.faults.len() as u64 + 1);
+        let left = Duration::from_micros(left.as_micros() as u64);
+        let number = self.faults.len() as u64 + 1;
         let timed = TimedFault { when: start.when, ..TimedFault::new(number, start.lag, duration.min(left), fault) };
         let awaited = timed.when.as_ref().and_then(Trigger::awaited);
         assert!(awaited.is_none_or(|(all, _)| all.last() < Some(&number)), "fault {number} waits for a later one");

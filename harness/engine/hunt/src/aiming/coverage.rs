@@ -46,7 +46,8 @@ impl EventCoverage {
 
     /// One labelled line for each category, and one that names events without a fault.
     pub(crate) fn lines(&self) -> Vec<(String, String)> {
-        let (mut lines, mut missed) = (Vec::new(), Vec::new());
+        let mut lines = Vec::new();
+        let mut missed = Vec::new();
         for (category, events) in CATEGORIES.iter().filter_map(|name| Some((name, self.0.get(*name)?))) {
             let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
             events.values().flatten().for_each(|kind| *counts.entry(kind).or_default() += 1);

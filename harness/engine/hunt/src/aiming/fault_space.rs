@@ -71,7 +71,8 @@ impl FaultSpace {
         let mut kinds = free.clone();
         // A restore needs a copy from before its event.
         kinds.extend(plan.drawable_kinds().into_iter().filter(|kind| !free.contains(kind) && *kind != Kind::Restore));
-        let (nodes, target) = (scenario.node_names(), scenario.target.clone());
+        let nodes = scenario.node_names();
+        let target = scenario.target.clone();
         let serving = nodes.iter().take(target.facts().serving_nodes().into());
         let members = serving.filter(|node| !target.administration().absent.contains(node)).cloned().collect();
         FaultSpace { tuning, plan: plan.clone(), kinds, free, nodes, members, target, max_drift: 0, limits_admin: true }
@@ -113,7 +114,8 @@ impl FaultSpace {
     }
 
     fn draw_duration(&self, fault: &Fault, failover: Duration, random: &mut Random) -> Duration {
-        let (kind, tuning) = (fault.kind(), &self.tuning);
+        let kind = fault.kind();
+        let tuning = &self.tuning;
         let is_brief = random.chance(match (kind, Victim::of(fault)) {
             // A brief one would meet hardly any request.
             (Kind::LostReply, _) => 0.0,
@@ -148,7 +150,8 @@ impl FaultSpace {
 
     fn draw_selector(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Selector> {
         use Selector::{All, Follower, Followers, Leader, LeaderAndFollower, Majority, Minority, One};
-        let (planned, is_free) = (self.plan.victims(kind), self.is_free(kind) && kind != Kind::Pause);
+        let planned = self.plan.victims(kind);
+        let is_free = self.is_free(kind) && kind != Kind::Pause;
         // The node of an event may be one that an administrative fault cannot select.
         if focus.is_some() && (is_free || planned.contains(&One)) && !kind.is_admin() {
             return focus;
@@ -167,7 +170,8 @@ impl FaultSpace {
 
     fn draw_grudge(&self, kind: Kind, focus: Option<Selector>, random: &mut Random) -> Option<Grudge> {
         use Selector::{All, Follower, Followers, Leader};
-        let (is_free, choice) = (self.is_free(kind), random.below(8));
+        let is_free = self.is_free(kind);
+        let choice = random.below(8);
         if let Some(node) = focus
             && (is_free || self.plan.grudges.contains(&Grudge::IsolateOne))
         {

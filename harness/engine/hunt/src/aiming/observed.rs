@@ -70,7 +70,8 @@ impl ObservedRound {
     /// The situations of the round. It is calm in the second half of each gap between faults.
     pub(super) fn occurrences(&self) -> Vec<Occurrence> {
         let transitions = self.transitions();
-        let (mut all, mut active) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut active = 0;
         self.add_calm(&mut all, Duration::ZERO, transitions.first().map_or(self.duration, |first| first.0));
         for (index, &(start, change, situation)) in transitions.iter().enumerate() {
             let next = transitions.get(index + 1).map_or(self.duration, |next| next.0);

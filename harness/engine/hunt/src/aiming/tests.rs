@@ -11,7 +11,8 @@ const FAILOVER: Duration = Duration::from_millis(500);
 const TIME: Duration = Duration::from_secs(8);
 
 fn parse(text: &str) -> Scenario {
-    let (workloads, judges) = (duress_standard_workloads::definitions(), duress_catalog::definitions());
+    let workloads = duress_standard_workloads::definitions();
+    let judges = duress_catalog::definitions();
     let plugins = PluginCatalog { targets: duress_kv::target::TARGETS, workloads, judges };
     Scenario::parse(text, "test", &[], &plugins).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
@@ -74,9 +75,10 @@ fn classes_ignore_numbers_and_survive_their_triggers() {
 
 #[test]
 fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
-    let ((scenario, writer), mut model) =
-        (writer("[partition, kill, power-loss]"), knowing(&["a.wal", "b.wal", "meta"]));
-    let (mut tries, mut at_startup) = (BTreeMap::<_, u32>::new(), 0);
+    let (scenario, writer) = writer("[partition, kill, power-loss]");
+    let mut model = knowing(&["a.wal", "b.wal", "meta"]);
+    let mut tries = BTreeMap::<_, u32>::new();
+    let mut at_startup = 0;
     for seed in 0..200 {
         let faults = writer.script(&mut model, input(seed), 1).0;
         let script = Scenario { faults: Faults::Scripted(faults.clone()), ..scenario.clone() };
@@ -90,14 +92,16 @@ fn every_pair_of_a_kind_and_a_class_is_tried_equally_often() {
         }
     }
     // The last fault of a run may find no room.
-    let (min, max) = (tries.values().min().unwrap(), tries.values().max().unwrap());
+    let min = tries.values().min().unwrap();
+    let max = tries.values().max().unwrap();
     assert!(tries.len() == 6 && *min > 5 && max - min <= 2 && at_startup > 0, "{tries:?} {at_startup}");
 }
 
 #[test]
 fn faults_that_the_plan_keeps_apart_never_overlap() {
     let (_, writer) = writer("{kinds: [partition, power-loss, kill, pause, sync-lies, loss], kill: [one]}");
-    let (mut model, mut seen) = (knowing(&["a.wal"]), BTreeSet::new());
+    let mut model = knowing(&["a.wal"]);
+    let mut seen = BTreeSet::new();
     for seed in 0..500 {
         let faults = writer.script(&mut model, input(seed), 1).0;
         let ended = certainly_ended(&faults);
@@ -123,7 +127,8 @@ fn coverage_counts_faults_that_hit_the_node_of_their_event_at_once() {
         ..TimedFault::new(number, Duration::from_millis(delay), FAILOVER, Fault::kill(Selector::TriggerNode))
     };
     let faults = vec![fault(1, &before, 0), fault(2, &after, 5), fault(3, &after, 0)];
-    let (startup, hits) = (vec![before, after], [1, 2].into());
+    let startup = vec![before, after];
+    let hits = [1, 2].into();
     let round = ObservedRound { duration: TIME, faults, startup, hits, ..ObservedRound::default() };
     let lines = EventModel::default().learn(&round).lines();
     let lines: Vec<String> = lines.iter().map(|(label, text)| format!("{label}: {text}")).collect();
@@ -142,10 +147,11 @@ fn tuning_refuses_what_it_would_ignore() {
 
 #[test]
 fn an_event_is_not_attributed_to_the_calm_before_its_fault() {
-    let (crash, second) = (Fault::kill(Selector::Leader), Duration::from_secs(1));
+    let crash = Fault::kill(Selector::Leader);
+    let second = Duration::from_secs(1);
     let election = EventClass::Role(duress_fault::TriggerRole::Leader);
-    let (spans, events) =
-        ([(1, Span { start: second, end: Some(2 * second) })].into(), vec![(second + FAILOVER, election)]);
+    let spans = [(1, Span { start: second, end: Some(2 * second) })].into();
+    let events = vec![(second + FAILOVER, election)];
     let mut model = EventModel::default();
     let faults = vec![TimedFault::new(1, second, second, crash.clone())];
     model.learn(&ObservedRound { duration: TIME, faults, spans, events, ..ObservedRound::default() });
@@ -180,7 +186,8 @@ fn rotations_always_cut_off_a_minority_and_restart_only_nodes_of_both_quorums() 
 
 #[test]
 fn the_rounds_of_a_script_are_independent_and_survive_a_scenario_file() {
-    let ((scenario, writer), mut model) = (writer("[partition, kill, power-loss]"), knowing(&["a.wal"]));
+    let (scenario, writer) = writer("[partition, kill, power-loss]");
+    let mut model = knowing(&["a.wal"]);
     for seed in 0..30 {
         let (faults, rounds) = writer.script(&mut model, ScriptInput { strikes_startup: true, ..input(seed) }, 5);
         assert_eq!((rounds.count(), rounds.length), (5, TIME));
@@ -202,7 +209,8 @@ fn the_rounds_of_a_script_are_independent_and_survive_a_scenario_file() {
 fn each_rare_event_gets_a_fault_that_waits_for_a_whole_round() {
     let scenario = parse(&format!("{{target: paxos, duration: {TIME:?}, faults: [partition, kill]}}"));
     let writer = ScriptWriter::new(&scenario, true, Tuning::PROGRAMS.with("rare_share=1").unwrap()).unwrap();
-    let (mut model, rare) = (knowing(&["a.wal"]), EventClass::disk(DiskCall::Rename, "7.snap", None));
+    let mut model = knowing(&["a.wal"]);
+    let rare = EventClass::disk(DiskCall::Rename, "7.snap", None);
     let events = rare.iter().map(|class| (TIME / 2, class.clone())).collect();
     model.learn(&ObservedRound { duration: TIME, events, ..ObservedRound::default() });
     let mut awaited = Vec::new();

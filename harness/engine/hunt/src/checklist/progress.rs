@@ -114,7 +114,8 @@ impl ChecklistProgress {
                  leave it out"
             );
         }
-        let (done, left) = (self.number(true), self.number(false));
+        let done = self.number(true);
+        let left = self.number(false);
         let total = text::count(done + left, "experiment");
         let state = format!("the checklist has {left} of {total} left");
         if let Some(obstacle) = &self.obstacle {

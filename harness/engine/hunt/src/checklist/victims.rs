@@ -38,7 +38,8 @@ impl<'a> Victims<'a> {
     /// The victims of a kind of host fault, without those whose case is covered by the others.
     pub(super) fn selectors(&self, kind: Kind) -> Vec<Selector> {
         let allowed = self.plan.victims(kind);
-        let (hits_each, hits_all) = (allowed.contains(&Selector::One), allowed.contains(&Selector::All));
+        let hits_each = allowed.contains(&Selector::One);
+        let hits_all = allowed.contains(&Selector::All);
         let mut selectors = Vec::new();
         for selector in allowed {
             match selector {

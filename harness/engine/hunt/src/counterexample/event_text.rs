@@ -10,7 +10,8 @@ const MAX_LISTED_LINKS: usize = 6;
 pub(super) fn describe_fault(fault: &FaultEvent, is_injection: bool) -> String {
     let links = links(fault);
     let hosts: Vec<&str> = fault.hosts.iter().map(|host| host.as_str()).collect();
-    let (subject, many) = (hosts.join(", "), hosts.len() != 1);
+    let subject = hosts.join(", ");
+    let many = hosts.len() != 1;
     let verb = |one: &'static str, several: &'static str| if many { several } else { one };
     match (fault.kind.as_str(), is_injection) {
         ("partition", _) if !links.is_empty() && links.len() <= MAX_LISTED_LINKS => {

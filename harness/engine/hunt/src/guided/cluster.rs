@@ -117,10 +117,12 @@ impl Cluster {
     pub(super) fn apply(&mut self, step: &NodeStep, now: u64) -> Changes {
         let is_from_leader = matches!(step.cause, Cause::Message { from, .. } if self.nodes[from].leads);
         let node = &mut self.nodes[step.node];
-        let (was_up, was_syncing) = (node.up, node.unsynced);
+        let was_up = node.up;
+        let was_syncing = node.unsynced;
         (node.up, node.unsynced) = (step.status.is_some(), step.unsynced);
         let Some(status) = step.status else { return Changes::default() };
-        let (role, leads) = (hash(status.role) >> 8, status.role.leads());
+        let role = hash(status.role) >> 8;
+        let leads = status.role.leads();
         let is_elected = leads && !(node.leads && was_up && node.term == status.term);
         let has_new_term = status.term != node.term;
         // A new leader's commit index is one that it has learned from its voters.

@@ -68,7 +68,8 @@ impl<'a> Explorer<'a> {
         period: Range<Duration>,
         random: Random,
     ) -> Explorer<'a> {
-        let (nodes, clients) = (case.scenario.node_names(), case.scenario.client_names());
+        let nodes = case.scenario.node_names();
+        let clients = case.scenario.client_names();
         let spans = active.iter().map(|timed| Span { start: period.start, end: Some(timed.end()) });
         let mut explorer = Explorer {
             script,
@@ -94,7 +95,8 @@ impl<'a> Explorer<'a> {
             if self.spans.contains_key(&timed.number) || self.pending.iter().any(|pending| pending.index == index) {
                 continue;
             }
-            let (mut since, mut node) = (Duration::ZERO, None);
+            let mut since = Duration::ZERO;
+            let mut node = None;
             if let Some(when) = &timed.when {
                 let Some(transition) = transition_time(when, &self.spans) else { continue };
                 since = transition;
@@ -138,7 +140,8 @@ impl<'a> Explorer<'a> {
 
         let mut position = 0;
         while let Some(&Pending { index, ref window, node }) = self.pending.get(position) {
-            let (node, is_due) = (node.unwrap_or(step.node), window.end <= self.last_action);
+            let node = node.unwrap_or(step.node);
+            let is_due = window.end <= self.last_action;
             let has_event = self.script[index].wait.is_some();
             let lag = if has_event { self.script[index].timed.at } else { window.end.saturating_sub(now) };
             // Until a fault is due, its leader is not known.

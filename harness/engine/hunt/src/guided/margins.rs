@@ -82,7 +82,9 @@ impl<'a, R: FnMut(Feature)> Margins<'a, R> {
     }
 
     fn message(&mut self, sent_at: u64) {
-        let (step, node, committed) = (self.step, self.node(), self.changes.committed);
+        let step = self.step;
+        let node = self.node();
+        let committed = self.changes.committed;
         if self.now - sent_at > self.timeout && node.leads && (committed || step.response_type.is_some()) {
             self.add_time(Family::OldMessage, pack(self.cluster.elections_since(sent_at), [committed]), sent_at);
         }
@@ -117,7 +119,8 @@ impl<'a, R: FnMut(Feature)> Margins<'a, R> {
     }
 
     fn first_commit(&mut self) {
-        let (cluster, term) = (self.cluster, self.node().term);
+        let cluster = self.cluster;
+        let term = self.node().term;
         let support = cluster.count(|other| other.durable.term == term);
         if support <= cluster.nodes.len() as u64 / 2 {
             let conflicts = cluster.count(|other| other.written.term != term && cluster.age(other.written.epoch) == 1);
@@ -127,7 +130,8 @@ impl<'a, R: FnMut(Feature)> Margins<'a, R> {
 
     /// The node's log has lost writes, or was replaced by that of another node.
     fn lost_copy(&mut self, is_replaced: bool) {
-        let (cluster, node) = (self.cluster, self.node());
+        let cluster = self.cluster;
+        let node = self.node();
         if !node.holds_commit {
             return;
         }
@@ -137,7 +141,9 @@ impl<'a, R: FnMut(Feature)> Margins<'a, R> {
     }
 
     fn fencing(&mut self) {
-        let (cluster, now, timeout) = (self.cluster, self.now, self.timeout);
+        let cluster = self.cluster;
+        let now = self.now;
+        let timeout = self.timeout;
         let is_fencing = |node: &Node| node.up && !node.leads && node.fenced_at.is_some_and(|at| now - at < timeout);
         if cluster.count(is_fencing) > 0 && cluster.leader().is_some() {
             self.add(Family::Fencing, (self.step.cause == Cause::Fence).into(), cluster.count(|node| node.up));
@@ -145,7 +151,9 @@ impl<'a, R: FnMut(Feature)> Margins<'a, R> {
     }
 
     fn election(&mut self) {
-        let (cluster, node, other_leader) = (self.cluster, self.node(), self.other_leader());
+        let cluster = self.cluster;
+        let node = self.node();
+        let other_leader = self.other_leader();
         let restarted_at = cluster.nodes.iter().map(|other| other.started_at).max().unwrap_or(0);
         if restarted_at > self.timeout && self.now - restarted_at < self.timeout {
             self.add_time(Family::Restart, other_leader.is_some().into(), restarted_at);
@@ -161,7 +169,9 @@ impl<'a, R: FnMut(Feature)> Margins<'a, R> {
 
     fn unaware_nodes(&mut self) {
         let leader = self.node();
-        let (mut count, mut has_leader, mut rejoined) = (0, false, 0);
+        let mut count = 0;
+        let mut has_leader = false;
+        let mut rejoined = 0;
         for other in &self.cluster.nodes {
             if !other.up || other.term >= leader.term {
                 continue;

@@ -60,7 +60,8 @@ pub struct CaseFormat<'a> {
 impl<'a> CaseFormat<'a> {
     /// The format for a hunt of state machines with `extras`, or of processes without.
     pub fn new(scenario: &'a Scenario, extras: Option<&'a ExtraFaults>) -> CaseFormat<'a> {
-        let (target, facts) = (&scenario.target, scenario.target.facts());
+        let target = &scenario.target;
+        let facts = scenario.target.facts();
         let limits = (
             target.kind(),
             scenario.host_names(),
@@ -117,7 +118,8 @@ impl<'a> CaseFormat<'a> {
     /// # Errors
     /// The line number and the problem, if a line is malformed.
     pub fn read(&self, text: &str, max: usize) -> Result<(Vec<Arc<Recipe>>, usize), String> {
-        let (mut recipes, mut foreign) = (Vec::new(), 0);
+        let mut recipes = Vec::new();
+        let mut foreign = 0;
         for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
             match self.read_line(line).map_err(|problem| format!("line {number}: {problem}"))? {
                 Some(_) if recipes.len() == max => break,
@@ -157,7 +159,8 @@ impl<'a> CaseFormat<'a> {
     fn recipe(&self, line: &Line) -> Result<Recipe, String> {
         let scenario = self.scenario;
         let root = line.genes.map_or(Root::Swarm(line.seed), |genes| Root::Blank { seed: line.seed, genes });
-        let (time, round) = (line.duration.0, line.round.as_ref().map(|round| round.0));
+        let time = line.duration.0;
+        let round = line.round.as_ref().map(|round| round.0);
         if !(MIN_TIME.min(scenario.duration)..=scenario.duration).contains(&round.unwrap_or(time)) {
             let field = if round.is_some() { "round" } else { "duration" };
             return Err(format!("{field} must be from 1s to the scenario's {:?}", scenario.duration));

@@ -88,7 +88,8 @@ impl SearchSpace<'_> {
 
     /// Runs the futures of a starting point, or the case itself if it ends before they begin.
     pub(crate) fn run(&self, start: &Start, random: &mut Random, runner: &mut dyn CaseRunner, finished: Finished<'_>) {
-        let (case, mut last) = (&start.case, None);
+        let case = &start.case;
+        let mut last = None;
         let target = &case.scenario.target;
         let timeout = random.uses(self.tuning.margin_share).then(|| target.facts().notice);
         runner.steer(case, &mut |execution| {
@@ -96,7 +97,8 @@ impl SearchSpace<'_> {
             let pause = match prefix.run_until(execution, start.from) {
                 ControlFlow::Continue(pause) => pause,
                 ControlFlow::Break(run) => {
-                    let (recipe, run) = (start.recipe(case.schedule.clone()), &*last.insert(run));
+                    let recipe = start.recipe(case.schedule.clone());
+                    let run = &*last.insert(run);
                     _ = finished(Explored { recipe, features: prefix.features, run, shared: Default::default() });
                     return;
                 }
@@ -113,7 +115,8 @@ impl SearchSpace<'_> {
                 let mut watcher = Watcher::new(prefix.cluster.clone());
                 let run = watcher.explore(execution, &mut explorer, &pause.step);
                 let shared = if future == 0 { Default::default() } else { (pause.moment.events, pause.simulated) };
-                let (recipe, run) = (start.recipe(explorer.schedule), &*last.insert(run));
+                let recipe = start.recipe(explorer.schedule);
+                let run = &*last.insert(run);
                 if finished(Explored { recipe, features: watcher.features, run, shared }).is_break() {
                     break;
                 }
@@ -132,8 +135,10 @@ impl SearchSpace<'_> {
         writer: &ScriptWriter,
         random: &mut Random,
     ) -> Explorer<'a> {
-        let (case, origin) = (&start.case, pause.moment.at);
-        let (failover, time) = (case.scenario.target.facts().notice, case.scenario.duration);
+        let case = &start.case;
+        let origin = pause.moment.at;
+        let failover = case.scenario.target.facts().notice;
+        let time = case.scenario.duration;
         // A fault that outlasts the run only accompanies the others.
         let is_active =
             |timed: &&TimedFault| timed.when.is_none() && timed.at <= origin && (origin..=time).contains(&timed.end());
@@ -146,9 +151,11 @@ impl SearchSpace<'_> {
 
     /// Cuts a case off at a checkpoint, and gives it time for a new ending.
     pub(crate) fn branch(&self, Checkpoint { recipe, moment }: &Checkpoint, random: &mut Random) -> Start {
-        let (root, mut case) = (recipe.root, self.case(recipe));
+        let root = recipe.root;
+        let mut case = self.case(recipe);
         let timeout = case.scenario.target.facts().notice;
-        let (Tuning { min_continuation, max_continuation, .. }, from) = (*self.tuning, moment.at);
+        let Tuning { min_continuation, max_continuation, .. } = *self.tuning;
+        let from = moment.at;
         // The faults that intercepted the step at `from` belong to its old future.
         let is_past = |timed: &TimedFault| timed.at + INTERCEPT_WINDOW < from;
         let Faults::Planned(_) = self.scenario.faults else {

@@ -22,7 +22,8 @@ impl Cluster {
     /// Applies a step at `now`, and reports its features.
     pub(super) fn track(&mut self, step: &NodeStep, now: u64, report: &mut impl FnMut(Feature)) -> Changes {
         let before = self.nodes[step.node];
-        let (summary, (cause, age, sender)) = (self.summarize(&before), self.describe_cause(step, &before));
+        let summary = self.summarize(&before);
+        let (cause, age, sender) = self.describe_cause(step, &before);
         let has_committed = self.committed_in == self.elections.len();
         let changes = self.apply(step, now);
         let node = &self.nodes[step.node];

@@ -34,7 +34,8 @@ impl Watcher {
     /// Tracks the steps of the last event. Returns the first one to which the explorer reacts.
     #[inline]
     fn observe(&mut self, controls: &Controls<'_, '_>, mut explorer: Option<&mut Explorer<'_>>) -> Option<NodeStep> {
-        let (mut chosen, main_time) = (None, controls.main_time());
+        let mut chosen = None;
+        let main_time = controls.main_time();
         for step in controls.steps() {
             let changes = self.cluster.track(step, controls.now(), &mut |feature| {
                 if let Some(at) = main_time
@@ -60,7 +61,8 @@ impl Watcher {
             else {
                 return ControlFlow::Continue(());
             };
-            let (moment, simulated) = (Moment { at, events: controls.events() }, Duration::from_nanos(controls.now()));
+            let moment = Moment { at, events: controls.events() };
+            let simulated = Duration::from_nanos(controls.now());
             pause = Some(Pause { step: step.clone(), moment, simulated });
             ControlFlow::Break(())
         });

@@ -33,7 +33,9 @@ pub(super) fn write(numbering: &Numbering) -> Option<Vec<NumbersRow>> {
 pub(super) fn read(rows: Option<&Vec<NumbersRow>>, hosts: &BTreeSet<Host>) -> ParseResult<Numbering> {
     let Some(rows) = rows else { return Ok(Numbering::Counted) };
     check_count("numbers", rows.len(), MAX_NAMES)?;
-    let (mut links, mut seen, mut count) = (Vec::new(), BTreeSet::new(), 0);
+    let mut links = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut count = 0;
     for (row, NumbersRow { from, to, sent }) in rows.iter().enumerate() {
         let host = |name: &String| {
             let unknown = || format!("numbers[{row}]: unknown host `{}`", clip_name(name));

@@ -115,7 +115,8 @@ impl TriggerRow {
             }
             TriggerRow::Within { since, delay, event, timeout } => {
                 let since = since.as_ref().map(|since| since.read(hosts, scenario)).transpose()?;
-                let (event, timeout) = (event.read(hosts, scenario)?, timeout.as_ref().map(|timeout| timeout.0));
+                let event = event.read(hosts, scenario)?;
+                let timeout = timeout.as_ref().map(|timeout| timeout.0);
                 match (&since, &event) {
                     (_, Trigger::Within(_)) | (Some(_), Trigger::Faults { .. }) => {
                         Err("a window must wait for an event".into())

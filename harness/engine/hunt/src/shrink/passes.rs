@@ -68,7 +68,8 @@ impl Shrinker<'_> {
         // The total number of invocations is an upper bound for each slot.
         let begun = run.events.iter().filter(|event| matches!(event.kind, EventKind::Invoke(_))).count() as u64;
         self.workers.recycle(run);
-        let (mut low, mut high) = (0, begun);
+        let mut low = 0;
+        let mut high = begun;
         // The predicate is not monotonic, so only tested limits are adopted.
         while low < high && !self.is_past_deadline() {
             let middle = low + (high - low) / 2;
@@ -286,7 +287,8 @@ impl Shrinker<'_> {
             for grid in [100, 10, 1] {
                 let down = |time: Duration| Duration::from_millis(time.as_millis() as u64 / grid * grid);
                 let timed = &self.best.schedule[at];
-                let (begins, duration) = (down(timed.at), down(timed.duration));
+                let begins = down(timed.at);
+                let duration = down(timed.duration);
                 if !duration.is_zero() && self.attempt(|case| case.schedule[at].duration = duration) {
                     self.attempt(|case| case.schedule[at].at = begins);
                     break;

@@ -37,7 +37,8 @@ impl Shrinker<'_> {
     /// Searches until the case is short or stops improving. No fault grows beyond the longest of its kind in
     /// `original`, because that could exceed the target's assumptions.
     pub(super) fn perturb(&mut self, original: &Case) {
-        let (mut smallest, mut size) = (self.best.clone(), self.size());
+        let mut smallest = self.best.clone();
+        let mut size = self.size();
         if !size.is_short() {
             let run = self.workers.simulate(&self.best);
             let timed = dimensions::resolve_triggers(&self.best.schedule, &run.events, |_| true);
@@ -65,9 +66,11 @@ impl Shrinker<'_> {
     /// Adopts the first failing candidate that combines `change` with random perturbations.
     fn step(&mut self, original: &Case, change: impl Fn(&mut Case, Seed)) -> bool {
         self.steps += 1;
-        let (base, step) = (self.best.clone(), Seed(self.steps).derive("shake"));
+        let base = self.best.clone();
+        let step = Seed(self.steps).derive("shake");
         let mut candidates = (0..TRIES).map(|number| {
-            let (mut case, seed) = (base.clone(), |part| Seed(step.decide(&[number, part]).bits()));
+            let mut case = base.clone();
+            let seed = |part| Seed(step.decide(&[number, part]).bits());
             change(&mut case, seed(0));
             (0..=number % 3).for_each(|part| nudge(&mut case, original, seed(1 + part)));
             if number % 2 == 1 {

@@ -34,8 +34,8 @@ pub(super) struct Gap {
 /// would be a larger one.
 pub(super) fn gap(scenario: &Scenario, extras: &ExtraFaults, case: &Case, draw: &Draw) -> Option<Gap> {
     let Faults::Planned(plan) = &scenario.faults else { return None };
-    let (decide, room) =
-        (|key| draw.decide(topic::LONG_RUN, key), (scenario.duration - case.scenario.duration).min(MAX_GAP));
+    let decide = |key| draw.decide(topic::LONG_RUN, key);
+    let room = (scenario.duration - case.scenario.duration).min(MAX_GAP);
     if room < MIN_GAP || skews_clocks(scenario) || !extras.excessive_clock_faults().is_empty() {
         return None;
     }

@@ -13,7 +13,8 @@ const MAX_FAULTS: u64 = 3;
 
 /// The faults of a synchronous target, and the length of their run, which is at most that of `scenario`.
 pub(super) fn spaced(scenario: &Scenario, draw: &Draw) -> (Vec<TimedFault>, Duration) {
-    let (target, mut faults) = (&scenario.target, Vec::new());
+    let target = &scenario.target;
+    let mut faults = Vec::new();
     let mut at = draw.log_uniform(topic::TOLERATED, 0, ms(20), ms(1_500)).min(scenario.duration / 4);
     let mut end = at;
     for number in 1..=1 + draw.decide(topic::TOLERATED, 1).below(MAX_FAULTS) {

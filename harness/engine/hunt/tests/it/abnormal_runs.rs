@@ -176,7 +176,8 @@ impl CaseRunner for ToyRunner {
     }
 
     fn steer(&mut self, case: &Case, steer: &mut dyn FnMut(&mut duress_machine_sim::Execution<'_>)) {
-        let (plan, harness) = (case.plan(Duration::from_millis(500)), self.flaw == Flaw::Harness);
+        let plan = case.plan(Duration::from_millis(500));
+        let harness = self.flaw == Flaw::Harness;
         let generator = || -> Box<dyn Generator> { Box::new(Writes { left: 20, harness }) };
         steer(&mut self.simulator.start(&mut self.nodes, &plan, &generator));
     }
@@ -229,9 +230,10 @@ impl Executor for Toys {
 }
 
 fn hunted(flaw: Flaw, runs: u64) -> Searched {
-    let (scenario, progress) = (scenario(), HuntProgress::default());
-    let (toys, format) =
-        (Toys(Machines::new(scenario.clone(), ExtraFaults::default()), flaw), CaseFormat::new(&scenario, None));
+    let scenario = scenario();
+    let progress = HuntProgress::default();
+    let toys = Toys(Machines::new(scenario.clone(), ExtraFaults::default()), flaw);
+    let format = CaseFormat::new(&scenario, None);
     let hunted =
         duress_hunt::search(&toys, &options(runs, 2, true), &format, Default::default(), &progress, &Silent).unwrap();
     assert_eq!(progress.runs.load(Ordering::Relaxed), hunted.totals.runs);

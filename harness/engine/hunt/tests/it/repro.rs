@@ -117,7 +117,8 @@ fn draws_stay_within_the_scenario_and_differ() {
     for scenario in scenarios() {
         let cases: Vec<Case> = (0..100).map(|seed| draw(&scenario, &ExtraFaults::default(), Seed(seed))).collect();
         for case in &cases {
-            let (drawn, source) = (&case.scenario, &scenario);
+            let drawn = &case.scenario;
+            let source = &scenario;
             assert!(drawn.clients >= 1 && drawn.clients <= source.clients);
             assert!(drawn.workload.concurrency() <= source.workload.concurrency());
             assert!(drawn.workload.concurrency() >= drawn.clients.min(source.workload.concurrency()));

@@ -22,7 +22,10 @@ impl Observer for Silent {
 }
 
 pub(crate) fn options(runs: u64, jobs: usize, keep_going: bool) -> SearchOptions {
-    let (runs, began, regressions, stored) = (Some(runs), Instant::now(), Vec::new(), Vec::new());
+    let runs = Some(runs);
+    let began = Instant::now();
+    let regressions = Vec::new();
+    let stored = Vec::new();
     SearchOptions {
         runs,
         time: None,
@@ -120,7 +123,8 @@ impl Worker for &Table {
                 return Ok(Vec::new());
             }
             anomaly => {
-                let (checker, signatures) = ("set".into(), vec![anomaly.into()]);
+                let checker = "set".into();
+                let signatures = vec![anomaly.into()];
                 run.failed.push(FailedCheck::new(checker, signatures, Class::Bug, String::new()));
             }
         }

@@ -44,8 +44,8 @@ fn a_few_runs_are_long_and_keep_the_limits_of_the_plan() {
 #[test]
 fn thresholds_and_value_sizes_vary_in_some_runs_unless_they_are_set() {
     let varied = |text: &str| {
-        let (all, is_small) =
-            (cases(text), |case: &&Case| case.scenario.target.options().integer("batch_entries") < 10);
+        let all = cases(text);
+        let is_small = |case: &&Case| case.scenario.target.options().integer("batch_entries") < 10;
         [
             all.iter().filter(is_small).count(),
             all.iter().filter(|case| value_padding(&case.scenario.target) > 1).count(),

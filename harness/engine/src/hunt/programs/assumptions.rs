@@ -14,7 +14,8 @@ pub(super) fn exceeded(scenario: &Scenario, run: &Run<'_>, is_outage: bool) -> S
     let facts = scenario.target.facts();
     let servers: Vec<Host> = facts.names().into_iter().take(facts.serving_nodes().into()).collect();
     let hit = |hosts: &BTreeSet<&Host>| servers.iter().filter(|node| hosts.contains(node)).count();
-    let (count, quorum) = (servers.len(), facts.quorum.map(usize::from));
+    let count = servers.len();
+    let quorum = facts.quorum.map(usize::from);
     let injected = || run.faults.iter().filter(|fault| fault.start.is_some());
     let mut notes = Vec::new();
 
@@ -28,7 +29,8 @@ pub(super) fn exceeded(scenario: &Scenario, run: &Run<'_>, is_outage: bool) -> S
             None if intact <= count / 2 => ", so no majority kept its data".into(),
             _ => ", which many protocols do not tolerate".into(),
         };
-        let (kinds, nodes) = (text::list(&Vec::from_iter(kinds), 5), text::list(&Vec::from_iter(&damaged), 5));
+        let kinds = text::list(&Vec::from_iter(kinds), 5);
+        let nodes = text::list(&Vec::from_iter(&damaged), 5);
         notes.push(format!("{kinds} faults put synced data on {nodes} at risk{extent}"));
     }
 

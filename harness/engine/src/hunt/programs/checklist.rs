@@ -65,7 +65,8 @@ impl ProgramExecutor<'_> {
 
     /// The number of slots that fit into the scenario, and into the time that the search has left.
     fn slots_per_run(&self, control: &Control<'_>) -> usize {
-        let (base, slot) = (&self.swarm.base, self.checklist.slot());
+        let base = &self.swarm.base;
+        let slot = self.checklist.slot();
         let affordable =
             control.time_left().map_or(usize::MAX, |left| lock(&self.experience).affordable_rounds(slot, left));
         match base.obstacle_to_rounds() {
@@ -107,7 +108,8 @@ impl ProgramExecutor<'_> {
 
     /// The length of a run with this many slots, and of its rounds if it can have some.
     fn lengths(&self, slots: u32) -> (Duration, Option<Duration>) {
-        let (base, slot) = (&self.swarm.base, self.checklist.slot());
+        let base = &self.swarm.base;
+        let slot = self.checklist.slot();
         let time = slot * slots;
         match base.obstacle_to_rounds() {
             None => (time, Some(slot)),

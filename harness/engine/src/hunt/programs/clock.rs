@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn the_schedule_stands_still_between_rounds() {
-        let (ms, millis) = (|count: u64| count * 1_000_000, Duration::from_millis);
+        let ms = |count: u64| count * 1_000_000;
+        let millis = Duration::from_millis;
         let phases = [(500, Phase::Main), (1_600, Phase::Recovery), (4_000, Phase::Main), (5_000, Phase::Recovery)];
         let events = phases.map(|(at, phase)| Event { time: Time(ms(at)), kind: EventKind::Phase { phase } });
         let clock = ScheduleClock::new(&events, Rounds::new(Some(millis(1_000)), millis(3_000)));

@@ -196,7 +196,9 @@ impl<'a> ClusterRunner<'a> {
         let blocks = run.simulation.as_ref().and_then(|record| record.blocks.as_ref());
         let bursts = blocks.filter(|_| self.aims_at_code).map_or(&[][..], |blocks| &blocks.bursts);
         let features = checked.map(|checked| {
-            let (history, timeline, directory) = (checked.events(), timeline.as_deref(), run.directory.as_ref());
+            let history = checked.events();
+            let timeline = timeline.as_deref();
+            let directory = run.directory.as_ref();
             let records = RunRecords { scenario, history, timeline, bursts, directory };
             let (mut features, rounds) = records.read(self.startup_nodes.as_deref());
             for round in rounds.iter().filter(|_| self.is_aiming && !races::is_race_run(scenario)) {

@@ -32,13 +32,15 @@ pub(super) fn check(
     is_overdue: IsOverdue<'_>,
     is_runaway: &(dyn Fn(Instant) -> bool + Sync),
 ) -> Option<StopDivergence> {
-    let (batch, options) = (&runner.batch, runner.options(Purpose::Search));
+    let batch = &runner.batch;
+    let options = runner.options(Purpose::Search);
     let launch = |options: &SimulationOptions| batch.launch(scenario, RunDir::HUNT_RUNS, Some(options), is_overdue);
     let discard = |run: &BatchRun| run.directory.iter().for_each(RunDir::discard);
     let is_cancelled = || batch.is_stopped() || is_overdue();
     let began = Instant::now();
     let mut run = batch.launch(scenario, RunDir::HUNT_RUNS, Some(&options), &|| is_overdue() || is_runaway(began));
-    let (first_hash, had_coverage) = (hash(&run), has_breakpoints(&run));
+    let first_hash = hash(&run);
+    let had_coverage = has_breakpoints(&run);
     // Some simulations are aborted by the real clock, so they are not compared.
     if first_hash.is_some() && run.elapsed <= max_elapsed {
         let began = Instant::now();

@@ -31,7 +31,8 @@ pub(super) fn without_service_limits(scenario: &Scenario) -> Scenario {
 
 /// The scenario with the load of a seed, and [without its limits](without_service_limits).
 pub(super) fn lighten(scenario: &Scenario, seed: Seed, tuning: &Tuning) -> Scenario {
-    let (mut scenario, decide) = (without_service_limits(scenario), |topic: &str| seed.derive(topic).decide(&[0]));
+    let mut scenario = without_service_limits(scenario);
+    let decide = |topic: &str| seed.derive(topic).decide(&[0]);
     // The nodes outside the quorum are killed or isolated, so the scenario must allow both.
     let may_heal_quorum = scenario.target.quorum().is_some()
         && [Kind::Kill, Kind::Partition].iter().all(|kind| scenario.fault_kinds().contains(kind));

@@ -61,7 +61,8 @@ pub(super) struct RunEvents {
 
 impl RunEvents {
     pub(super) fn new(timeline: &[TimelineEntry], checked: &RunResults, scenario: &Scenario) -> RunEvents {
-        let (clock, nodes) = (ScheduleClock::new(checked.events(), scenario.rounds()), scenario.node_names());
+        let clock = ScheduleClock::new(checked.events(), scenario.rounds());
+        let nodes = scenario.node_names();
         let mut times: BTreeMap<_, Vec<u64>> = BTreeMap::new();
         for entry in timeline.iter().filter(|entry| entry.at_ns < clock.end()) {
             let (host, classes) = classify(entry);
@@ -116,7 +117,8 @@ impl RunEvents {
 
     /// The class and the start of the last call on a file that a node has made in the main phase, before `until`.
     pub(super) fn last_call(&self, node: &Host, until: Duration) -> Option<(EventClass, Duration)> {
-        let (mut last, end) = (None, self.clock.on_history(until));
+        let mut last = None;
+        let end = self.clock.on_history(until);
         for ((host, class), times) in &self.times {
             if host == node && matches!(class, EventClass::Disk(_, _, true, _)) {
                 let time = times.iter().rfind(|time| **time < end && self.clock.round_at(**time).is_some());

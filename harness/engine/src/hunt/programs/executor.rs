@@ -116,7 +116,8 @@ impl<'a> ProgramExecutor<'a> {
     }
 
     pub(super) fn trials(&self) -> Trials<'_> {
-        let (engine, runner) = (self.engine, &self.opened().1);
+        let engine = self.engine;
+        let runner = &self.opened().1;
         Trials { engine, runner, journal: &self.journal, jobs: self.jobs, notify: self.notify }
     }
 
@@ -127,7 +128,8 @@ impl<'a> ProgramExecutor<'a> {
     /// The runs of the search in the journal. The journal has only hashes of their scenarios, so the faults of a failing
     /// run that its seed does not determine come from its directory.
     fn recorded(&self) -> Vec<RunResult> {
-        let (journal, first) = (lock(&self.journal), self.swarm.base.seed.unwrap_or_default());
+        let journal = lock(&self.journal);
+        let first = self.swarm.base.seed.unwrap_or_default();
         let result = |(trial, outcome): (&TrialKey, &RunOutcome)| {
             let mut origin = Origin::Seed(trial.seed);
             if TrialKey::new(Purpose::Search, &self.scenario(&origin), 0) != *trial {
@@ -150,7 +152,9 @@ impl<'a> ProgramExecutor<'a> {
     }
 
     pub(super) fn run(&self, origin: Origin, control: &Control<'_>) -> Option<RunResult> {
-        let (scenario, started, result) = (self.scenario(&origin), Cell::new(false), Cell::new(None));
+        let scenario = self.scenario(&origin);
+        let started = Cell::new(false);
+        let result = Cell::new(None);
         if let Some(error) = self.swarm.sized(origin.seed()).rejected.get() {
             let warning = "warning: some varied runs are not valid scenarios, so they run without that variation";
             self.rejection_warning.call_once(|| self.engine.warn(&format!("{warning}: {error}")));
@@ -160,8 +164,10 @@ impl<'a> ProgramExecutor<'a> {
             || origin.recipe().is_some_and(|recipe| recipe.is_unvaried() || scenario.faults == Faults::None);
         // A run for races costs far more than a usual one, so it must neither be compared with those nor plan their rounds.
         let seeks_races = races::is_race_run(&scenario);
-        let (is_varied, rounds) = (self.swarm.is_simulated && !is_long && !seeks_races, scenario.rounds().count());
-        let (began, limit) = (Instant::now(), lock(&self.experience).run_limit(rounds).filter(|_| is_varied));
+        let is_varied = self.swarm.is_simulated && !is_long && !seeks_races;
+        let rounds = scenario.rounds().count();
+        let began = Instant::now();
+        let limit = lock(&self.experience).run_limit(rounds).filter(|_| is_varied);
         if self.abandoned.get().is_some_and(|key| *key == TrialKey::new(control.purpose, &scenario, control.attempt)) {
             return Some(runaway(origin, false));
         }
@@ -360,7 +366,8 @@ impl HuntExecutor for ProgramExecutor<'_> {
             _ if self.checklist.experiments.is_empty() => Varied::None,
             _ => Varied::Scripts,
         });
-        let (time_limit, writer) = (self.request.time_limit(), self.swarm.writer.as_ref());
+        let time_limit = self.request.time_limit();
+        let writer = self.swarm.writer.as_ref();
         let mut runner = ClusterRunner::new(self.engine, batch).searching(directory, time_limit, writer);
         runner.races = (self.swarm.races != Races::Never).then(Mutex::default);
         self.opened = Some((directory.clone(), runner));
@@ -377,7 +384,8 @@ impl HuntExecutor for ProgramExecutor<'_> {
             exceeded.inspect(|_| _ = self.abandoned.set(TrialKey::new(Purpose::Search, &scenario, 0))).is_some()
         };
         let max_elapsed = determinism::max_first_run(self.request.time_limit());
-        let (runner, trials) = (&self.opened().1, self.trials());
+        let runner = &self.opened().1;
+        let trials = self.trials();
         let divergence = determinism::check(runner, &trials, (&scenario, max_elapsed), is_overdue, &is_runaway)?;
         self.engine.warn(&format!("warning: {divergence}"));
         self.has_diverged.store(true, Ordering::Relaxed);

@@ -177,7 +177,8 @@ mod tests {
 
     #[test]
     fn an_expensive_start_gets_more_rounds_as_long_as_they_fit() {
-        let (length, seconds) = (Duration::from_secs(4), Duration::from_secs);
+        let length = Duration::from_secs(4);
+        let seconds = Duration::from_secs;
         let rounds = |start_ms, left_s| {
             let mut experience = Experience::default();
             experience.add_cost(RunCost {

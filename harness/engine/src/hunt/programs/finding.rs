@@ -45,7 +45,8 @@ struct Reruns {
 impl ProgramExecutor<'_> {
     /// The journal's record of an example's run.
     fn outcome_of(&self, example: &Example, scenario: &Scenario) -> Option<RunOutcome> {
-        let (journal, own) = (lock(&self.journal), TrialKey::new(Purpose::Search, scenario, 0));
+        let journal = lock(&self.journal);
+        let own = TrialKey::new(Purpose::Search, scenario, 0);
         let kept = if let KeptRun::Directory { name, .. } = &example.kept { Some(name) } else { None };
         let candidates = journal.outcomes.iter().filter(|(trial, outcome)| {
             trial.seed == own.seed && trial.purpose <= Purpose::Search && outcome.showing(&example.anomaly).is_some()
@@ -56,15 +57,18 @@ impl ProgramExecutor<'_> {
 
     /// The record of an example, after shrinking and reruns if `investigates` is set.
     pub(super) fn finding(&self, example: &Example, investigates: bool) -> Option<Finding> {
-        let (anomaly, trials) = (&example.anomaly, &self.trials());
+        let anomaly = &example.anomaly;
+        let trials = &self.trials();
         let original = self.failing_neighbour(&example.origin).unwrap_or_else(|| self.scenario(&example.origin));
-        let (runner, first) = (&self.opened().1, self.outcome_of(example, &original)?);
+        let runner = &self.opened().1;
+        let first = self.outcome_of(example, &original)?;
         let is_active = || investigates && !runner.batch.is_stopped();
         let schedules = if is_active() { self.count_schedules() } else { None };
         // A limit says nothing about a run with other faults.
         let shrinks = investigates && !Property::from_name(&anomaly.checker).is_limit();
         let time = if shrinks { self.request.options.shrink } else { Duration::ZERO };
-        let (plugins, tries) = (&self.engine.definitions(), self.request.tries);
+        let plugins = &self.engine.definitions();
+        let tries = self.request.tries;
         let landmarks = &|scenario: &Scenario, outcome: &RunOutcome| {
             let read = |_: &RunResults, run: &Run<'_>, _: &Report, time| Landmarks::new(run, time, scenario);
             self.directory(outcome).and_then(|run| examine(&run, outcome, anomaly, read)).unwrap_or_default()
@@ -79,7 +83,8 @@ impl ProgramExecutor<'_> {
         if shrinks {
             shrinker.shrink(&mut shrunk);
         }
-        let (confirm, mut reruns) = (if investigates { self.request.confirm } else { 0 }, Reruns::default());
+        let confirm = if investigates { self.request.confirm } else { 0 };
+        let mut reruns = Reruns::default();
         let time = self.request.options.shrink.min(MAX_HARDENING);
         if is_active() && runner.batch.is_simulated() && !time.is_zero() {
             (self.notify)(HuntEvent::Hardening(anomaly, time));
@@ -144,7 +149,8 @@ impl ProgramExecutor<'_> {
 
     /// Carries out the first rerun of a simulated finding in isolation. Its events then belong to the shrunk run too.
     fn rerun_isolated(&self, runner: &ClusterRunner<'_>, shrunk: &ShrunkRun) -> Option<RunOutcome> {
-        let (trials, scenario) = (self.trials(), &shrunk.scenario);
+        let trials = self.trials();
+        let scenario = &shrunk.scenario;
         let recorded = || trials.recorded(Purpose::Confirm, scenario, 0);
         if !runner.batch.is_simulated() || recorded().is_some() {
             return recorded();
@@ -179,7 +185,8 @@ impl ProgramExecutor<'_> {
         shrunk: &ShrunkRun,
         reruns: &Reruns,
     ) -> Option<Finding> {
-        let (failed, hash) = (shrunk.outcome.showing(&example.anomaly)?, shrunk.outcome.trace_hash());
+        let failed = shrunk.outcome.showing(&example.anomaly)?;
+        let hash = shrunk.outcome.trace_hash();
         let run = self.directory(&shrunk.outcome);
         let summary = failed.summary_of(&example.anomaly).into();
         let mut record = Finding::new(&example.anomaly, original.seed.unwrap_or_default(), failed.class, summary);

@@ -119,7 +119,8 @@ impl FixCheck<'_> {
     ) -> Result<Findings, Failure> {
         let batch = Batch::new(engine, self.backend, directory.path(), None, Keep::Failures);
         let batch = batch.near(&self.anomaly).within(self.provenance.surroundings.clone());
-        let (jobs, began) = (batch.validate(self.scenario)?, Instant::now());
+        let jobs = batch.validate(self.scenario)?;
+        let began = Instant::now();
         started(batch.interrupter())?;
         let runner = ClusterRunner::new(engine, batch);
         let probe = Probe {
@@ -223,7 +224,8 @@ pub(super) fn describe_answer(
     (repro, anomaly): (&Scenario, &Anomaly),
     rate: Option<Rate>,
 ) -> (String, Option<String>) {
-    let (runs, clean) = (count_runs(findings.runs), count_runs(findings.clean));
+    let runs = count_runs(findings.runs);
+    let clean = count_runs(findings.clean);
     let passed = format!("{clean} reached the situation without the {anomaly} violation");
     match (answer, rate) {
         (FixAnswer::Broken, _) if findings.is_shown => {

@@ -63,19 +63,22 @@ impl ProgramExecutor<'_> {
     pub(super) fn count_schedules(&self) -> Option<Schedules> {
         let runner = &self.opened().1;
         let races = runner.races.as_ref().filter(|_| self.swarm.written.workload.runs_single_test())?;
-        let (mut passed, mut tried) = (0, 0);
+        let mut passed = 0;
+        let mut tried = 0;
         for (_, outcome) in lock(&self.journal).outcomes.iter().filter(|(trial, _)| trial.purpose == Purpose::Search) {
             passed += usize::from(has_passed(outcome));
             tried += 1;
         }
-        let (began, first) = (Instant::now(), self.swarm.written.seed.unwrap_or_default());
+        let began = Instant::now();
+        let first = self.swarm.written.seed.unwrap_or_default();
         for offset in 1..=MAX_SCHEDULES {
             if passed > 0 || began.elapsed() > MAX_TIME || runner.batch.is_stopped() {
                 break;
             }
             let seed = first.wrapping_sub(offset);
             let recipe = lock(races).draw(&self.swarm.contended(seed), seed);
-            let (scenario, result) = (self.scenario(&Origin::Derived(Arc::new(recipe))), Cell::new(None));
+            let scenario = self.scenario(&Origin::Derived(Arc::new(recipe)));
+            let result = Cell::new(None);
             let record = |outcome: RunOutcome| result.set(Some(has_passed(&outcome)));
             self.trials().run(Purpose::Confirm, &scenario, 0, (&|| true, &|| false), &record);
             passed += usize::from(result.get() == Some(true));

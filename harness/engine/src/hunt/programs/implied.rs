@@ -14,7 +14,8 @@ pub(super) fn kinds(engine: &Engine, scenario: &Scenario) -> Result<Vec<Kind>, F
     let (Faults::Planned(plan), Some(programs)) = (&scenario.faults, engine.target_of(scenario)?.programs()) else {
         return Ok(Vec::new());
     };
-    let (options, nodes) = (scenario.target.options(), scenario.node_names());
+    let options = scenario.target.options();
+    let nodes = scenario.node_names();
     let has_dns = programs.dns_ttl(options).is_some();
     let mut prerequisites = (0..nodes.len()).flat_map(|node| programs.prerequisites(options, &nodes, node));
     let runs_jobs =

@@ -12,7 +12,8 @@ use crate::real::pool::lock;
 impl ProgramExecutor<'_> {
     /// A new case for the task's seed. `None` if it would be the case that the seed has anyway.
     pub(super) fn informed(&self, control: &Control<'_>) -> Option<Recipe> {
-        let (experience, mut model) = (lock(&self.experience), lock(&self.opened().1.model));
+        let experience = lock(&self.experience);
+        let mut model = lock(&self.opened().1.model);
         let swarm = self.swarm.sized(control.seed.0);
         if let Some(recipe) = self.race_case(swarm, control.seed) {
             return Some(recipe);

@@ -74,10 +74,13 @@ pub(super) struct Landmarks {
 impl Landmarks {
     /// The landmarks of a run, whose violation was complete at the given time.
     pub(super) fn new(run: &Run<'_>, violation: Option<Time>, scenario: &Scenario) -> Landmarks {
-        let (clock, nodes) = (ScheduleClock::new(run.events, scenario.rounds()), scenario.node_names());
+        let clock = ScheduleClock::new(run.events, scenario.rounds());
+        let nodes = scenario.node_names();
         let violation = violation.filter(|at| at.0 < clock.end() && clock.round_at(at.0).is_some());
         let mut landmarks = Landmarks { violation: violation.map(|at| clock.on_schedule(at.0)), ..Default::default() };
-        let (mut active, mut terms, mut max_affected) = (BTreeMap::new(), BTreeMap::new(), 0);
+        let mut active = BTreeMap::new();
+        let mut terms = BTreeMap::new();
+        let mut max_affected = 0;
         for event in run.events {
             let at = clock.on_schedule(event.time.0);
             match &event.kind {

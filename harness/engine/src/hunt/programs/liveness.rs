@@ -21,7 +21,8 @@ pub(super) fn examine(
     scenario: &Scenario,
     control: &dyn Fn() -> BatchRun,
 ) -> Option<Report> {
-    let (directory, checked) = (run.directory.as_ref()?, run.outcome.as_ref().ok()?);
+    let directory = run.directory.as_ref()?;
+    let checked = run.outcome.as_ref().ok()?;
     // A target that never served may only be misconfigured, unless a fault in its start-up makes the difference.
     let has_served = history.operations.iter().any(|operation| operation.outcome == Outcome::Ok)
         || (scenario.workload.is_idle() && !has_startup_fault(history));

@@ -58,7 +58,8 @@ impl Neighbourhood {
     /// Call sites are left out of the triggers, because any rebuild changes them. For the same reason, preemptions
     /// are widened, and they last to the end so that more requests meet them.
     pub(super) fn new(repro: &Scenario, anomaly: &Anomaly, situation: &Situation) -> Neighbourhood {
-        let (mut scenario, mut situation) = (repro.clone(), situation.clone());
+        let mut scenario = repro.clone();
+        let mut situation = situation.clone();
         if let Faults::Planned(_) = scenario.faults {
             // Another seed would draw other faults from a plan. A limit applies only to the faults as written.
             if !Property::from_name(&anomaly.checker).is_limit() {
@@ -79,7 +80,8 @@ impl Neighbourhood {
 
     /// The run with this number, which starts at 1. Each has a seed of its own, so the runs are independent.
     pub(super) fn run(&self, number: u64, plugins: &PluginCatalog<'_>) -> Scenario {
-        let (repro, property) = (&self.scenario, Property::from_name(&self.anomaly.checker));
+        let repro = &self.scenario;
+        let property = Property::from_name(&self.anomaly.checker);
         let first = repro.seed.unwrap_or_default();
         let seed = first.wrapping_add(number);
         let reseeded = Scenario { seed: Some(seed), ..repro.clone() };
@@ -164,7 +166,8 @@ fn shift_occurrence(faults: &mut [TimedFault], number: usize) {
             occurrences.push(nth);
         }
     }
-    let (round, step) = (number / OCCURRENCE_SHIFTS.len(), number % OCCURRENCE_SHIFTS.len());
+    let round = number / OCCURRENCE_SHIFTS.len();
+    let step = number % OCCURRENCE_SHIFTS.len();
     let Some(position) = round.checked_rem(occurrences.len()) else { return };
     *occurrences[position] = occurrences[position].saturating_add_signed(OCCURRENCE_SHIFTS[step]).max(1);
 }

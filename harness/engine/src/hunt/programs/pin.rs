@@ -20,7 +20,8 @@ pub(super) struct Injection {
 }
 
 pub(super) fn injections(events: &[Event]) -> Vec<Injection> {
-    let (mut leaders, mut injected) = (Vec::new(), Vec::new());
+    let mut leaders = Vec::new();
+    let mut injected = Vec::new();
     for event in events {
         match &event.kind {
             EventKind::Observation(report) if report.role.is_some() && !report.leads => {

@@ -150,7 +150,8 @@ impl Probe<'_> {
     /// Carries out the next run that is due, and returns whether there was one.
     fn run_next(&self, progress: &Mutex<Progress<'_>>, repeated: Option<&Scenario>) -> bool {
         let Some((aim, scenario)) = lock(progress).next(self.plugins) else { return false };
-        let (scenario, mut outcome) = (repeated.cloned().unwrap_or(scenario), None);
+        let scenario = repeated.cloned().unwrap_or(scenario);
+        let mut outcome = None;
         self.runner.admit(&|| !lock(progress).has_ended(), &mut || {
             outcome = self.runner.execute(&scenario, Purpose::Regression, self.is_overdue);
         });
@@ -196,7 +197,8 @@ impl Progress<'_> {
         if let Some(scenario) = self.repetitions.pop() {
             return Some((None, scenario));
         }
-        let (goal, needed) = (self.goal, self.findings.needed);
+        let goal = self.goal;
+        let needed = self.findings.needed;
         let is_due = |aim: &Aim| goal == Goal::Search || (!aim.is_abandoned && aim.clean + aim.in_progress < needed);
         let due = self.aims.iter_mut().enumerate().filter(|(_, aim)| is_due(aim));
         let (index, aim) = due.min_by_key(|(_, aim)| aim.started)?;
@@ -205,7 +207,8 @@ impl Progress<'_> {
     }
 
     fn record(&mut self, aim: Option<usize>, scenario: Scenario, outcome: RunOutcome) {
-        let (nearby, findings) = (&self.aims[aim.unwrap_or(0)].nearby, &mut self.findings);
+        let nearby = &self.aims[aim.unwrap_or(0)].nearby;
+        let findings = &mut self.findings;
         let sample = nearby.classify(&scenario, &outcome);
         findings.runs += 1;
         self.undecided_streak = if sample == Sample::Undecided { self.undecided_streak + 1 } else { 0 };
@@ -246,7 +249,8 @@ impl Progress<'_> {
 
     /// Adds the aims that stand in for one whose runs all lack the `missing` faults.
     fn replace(&mut self, index: usize, missing: &BTreeSet<u64>, outcome: &RunOutcome) {
-        let (nearby, replaced) = (self.aims[index].nearby.clone(), self.aims[index].replaced.clone());
+        let nearby = self.aims[index].nearby.clone();
+        let replaced = self.aims[index].replaced.clone();
         // Later faults may be missing only because they wait for the first.
         let Some(&number) = missing.first() else { return };
         let position = match &nearby.scenario.faults {

@@ -86,7 +86,8 @@ pub(super) fn contended(scenario: &Scenario, seed: Seed) -> Scenario {
         let parts = scenario.workload.parts();
         scenario.workload = seed.derive("workload").decide(&[0]).pick(&parts).cloned().unwrap_or(scenario.workload);
     }
-    let (rate, workload) = (rate(&scenario), &mut scenario.workload);
+    let rate = rate(&scenario);
+    let workload = &mut scenario.workload;
     if !workload.has_own_pace() && scenario.steps.is_empty() {
         for (name, _) in workload.object_counts() {
             workload.set_clamped(name, 1);
@@ -179,7 +180,8 @@ impl RaceSearch {
     /// Decides whether the next new run looks for races. Those get at most every other run, and `share` of the time. A
     /// search that is not `timed` must not depend on the machine's speed, so it has that share of the runs.
     pub(super) fn takes_turn(&mut self, share: f64, is_timed: bool) -> bool {
-        let (own, others) = (self.own, self.others);
+        let own = self.own;
+        let others = self.others;
         let is_due = if is_timed {
             own.runs <= others.runs && own.time <= (own.time + others.time).mul_f64(share)
         } else {
@@ -213,7 +215,8 @@ impl RaceSearch {
         let mut faults = Vec::new();
         for number in 1..=count {
             let hold = choices.decide(&[number]).log_uniform(TEST_HOLDS.0.as_secs_f64(), TEST_HOLDS.1.as_secs_f64());
-            let (hold, choices) = (whole_millis(Duration::from_secs_f64(hold)), choices_of_fault(choices, number));
+            let hold = whole_millis(Duration::from_secs_f64(hold));
+            let choices = choices_of_fault(choices, number);
             let Some(candidate) = self.candidates.choose(choices) else { break };
             faults.push(TimedFault::new(number, Duration::ZERO, time, fault_at(&candidate.instruction, choices, hold)));
             let keeps_faults = number == 1 && choices.derive("kept").decide(&[0]).chance(KEPT_FAULTS_SHARE);

@@ -39,7 +39,8 @@ impl ProgramExecutor<'_> {
         if self.failing_neighbour(&example.origin).is_some() {
             return;
         }
-        let (run, context) = (self.scenario(&example.origin), self.context());
+        let run = self.scenario(&example.origin);
+        let context = self.context();
         let stored = |repro: &Scenario, reproduction: Option<Reproduction>| {
             StoredRepro::new((&example.origin, &example.anomaly), (&run, repro), reproduction?, &context)
         };
@@ -58,8 +59,10 @@ impl ProgramExecutor<'_> {
 
     /// The result of a regression whose own run has `passed`, after the check of each of its repros.
     pub(super) fn recheck(&self, mut passed: RunResult, control: &Control<'_>) -> RunResult {
-        let (origin, context) = (passed.origin.clone(), self.context());
-        let (run, name) = (self.scenario(&origin), identifier(&origin, &context.format));
+        let origin = passed.origin.clone();
+        let context = self.context();
+        let run = self.scenario(&origin);
+        let name = identifier(&origin, &context.format);
         let stored = self.repros.as_ref().map(|store| store.of(&name)).unwrap_or_default();
         let mut is_checked = false;
         for repro in stored {
@@ -69,7 +72,8 @@ impl ProgramExecutor<'_> {
                 continue;
             };
             is_checked = true;
-            let (anomaly, reproduction) = (repro.anomaly(), &repro.reproduction);
+            let anomaly = repro.anomaly();
+            let reproduction = &repro.reproduction;
             let findings = self.probe((&scenario, &anomaly, reproduction), scenario == run, control);
             if let Some(failed) = self.failure_of(&origin, &findings) {
                 return failed;
@@ -89,8 +93,8 @@ impl ProgramExecutor<'_> {
     }
 
     fn probe(&self, repro: (&Scenario, &Anomaly, &Reproduction), is_replayed: bool, control: &Control<'_>) -> Findings {
-        let (began, runner) =
-            (Instant::now(), ClusterRunner::new(self.engine, self.opened().1.batch.clone().near(repro.1)));
+        let began = Instant::now();
+        let runner = ClusterRunner::new(self.engine, self.opened().1.batch.clone().near(repro.1));
         let probe = Probe {
             runner: &runner,
             plugins: &self.engine.definitions(),

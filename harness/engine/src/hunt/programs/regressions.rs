@@ -76,7 +76,8 @@ impl ShrunkCase {
     /// `None` if the case does not fit the scenario any more.
     fn apply(&self, run: &Scenario, context: &Context<'_>) -> Option<Scenario> {
         let recipe = context.format.read(&self.case.to_string(), 1).ok()?.0.pop()?;
-        let (faults, time) = (in_order(recipe.schedule().to_vec()), recipe.time());
+        let faults = in_order(recipe.schedule().to_vec());
+        let time = recipe.time();
         let mut repro = Scenario { seed: Some(recipe.seed()), duration: time, faults, ..run.clone() };
         repro.steps.retain(|step| step.at < time);
         repro.limits.round = recipe.round();

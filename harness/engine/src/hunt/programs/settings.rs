@@ -99,7 +99,8 @@ pub(super) fn restored(target: &Target, written: &Target, name: &str) -> Option<
     if name == NODES && is_option(written, name) {
         return None;
     }
-    let (mut options, mut variables) = (target.options().clone(), target.options().pairs(ENVIRONMENT).to_vec());
+    let mut options = target.options().clone();
+    let mut variables = target.options().pairs(ENVIRONMENT).to_vec();
     if is_option(written, name) {
         options.set(CPUS, written.options().maybe_integer(CPUS).map_or(Value::Nothing, Value::Integer)).ok()?;
     }

@@ -203,7 +203,8 @@ impl Reducer for Reduction<'_> {
         if self.improve(candidates).is_none() {
             return false;
         }
-        let (again, tries) = (self.best.scenario.clone(), self.shrinker.tries);
+        let again = self.best.scenario.clone();
+        let tries = self.shrinker.tries;
         let is_reliable = self.is_exact || tries == 1 || !self.run(&[&(again, tries)]).is_empty();
         if !is_reliable {
             (self.best.scenario, self.best.outcome, self.landmarks) = before;
@@ -253,8 +254,11 @@ impl Reduction<'_> {
 
     /// Runs `trials` in order until one shows the finding. Returns those that did, by position.
     fn run(&mut self, trials: &[&Trial]) -> BTreeMap<usize, (RunOutcome, Landmarks)> {
-        let (shrinker, first, time) = (self.shrinker, &self.first, self.time);
-        let (finished, failing) = (Mutex::new(BTreeSet::new()), Mutex::new(BTreeMap::new()));
+        let shrinker = self.shrinker;
+        let first = &self.first;
+        let time = self.time;
+        let finished = Mutex::new(BTreeSet::new());
+        let failing = Mutex::new(BTreeMap::new());
         let record = |at: usize, outcome: RunOutcome| {
             lock(&finished).insert(at);
             let (scenario, Some(check)) = (&trials[at].0, outcome.showing(shrinker.anomaly)) else { return };
@@ -274,7 +278,8 @@ impl Reduction<'_> {
             let record = |outcome| record(pending[index], outcome);
             shrinker.trials.run(Purpose::Shrink, scenario, *attempt, (&wanted, &is_overdue), &record)
         });
-        let (finished, failing) = (std::mem::take(&mut *lock(&finished)), std::mem::take(&mut *lock(&failing)));
+        let finished = std::mem::take(&mut *lock(&finished));
+        let failing = std::mem::take(&mut *lock(&failing));
         self.tried.extend(finished.iter().map(|at| TrialKey::new(Purpose::Shrink, &trials[*at].0, trials[*at].1)));
         self.best.runs = self.tried.len() as u64;
         self.best.complete &= !failing.is_empty() || finished.len() == trials.len();

@@ -59,7 +59,8 @@ pub(super) fn overrides(target: &Target) -> Vec<Override> {
 /// The part of a plan that is possible in a target, if there is any.
 pub(super) fn fitted(plan: &Plan, target: &Target) -> Option<Plan> {
     let mut plan = plan.clone().fit(target.members().into(), target.has_leader());
-    let (drawable, is_single) = (plan.drawable_kinds(), target.members() < 2);
+    let drawable = plan.drawable_kinds();
+    let is_single = target.members() < 2;
     let needs_peers = |kind: &Kind| kind.on() == On::Links || matches!(kind, Kind::RemoveNode | Kind::ReplaceNode);
     plan.kinds.retain(|kind| drawable.contains(kind) && !(is_single && needs_peers(kind)));
     plan.effects.retain(|kind, _| plan.kinds.contains(kind));

@@ -97,7 +97,8 @@ impl Swarm {
         let seeks_races = names.contains(&preempt) && !is_action;
         names.retain(|name| *name != preempt || !seeks_races);
         let only_added = Override::option("--also", "faults", &format!("[{}]", names.join(",")));
-        let (mut base, mut extra) = (scenario.clone(), None);
+        let mut base = scenario.clone();
+        let mut extra = None;
         match (&mut base.faults, reparse(scenario, &[only_added], plugins)?.faults) {
             (_, Faults::None) => {}
             (_, Faults::Scripted(_)) => return Err(Failure::Usage("--also takes names of faults or actions".into())),
@@ -125,7 +126,8 @@ impl Swarm {
                 rejected: OnceLock::new(),
             })
         };
-        let (mut resized, rejected) = (BTreeMap::new(), OnceLock::new());
+        let mut resized = BTreeMap::new();
+        let rejected = OnceLock::new();
         for nodes in sizes::others(&base.target) {
             let other = sizes::resized(&base, nodes).map_err(Failure::Usage).and_then(|other| {
                 let extra = extra.as_ref().and_then(|plan| sizes::fitted(plan, &other.target));
@@ -189,7 +191,8 @@ impl Swarm {
 
     /// The scenario of a run. A derived case that is not a valid scenario is replaced by that of its seed.
     pub(super) fn scenario(&self, origin: &Origin, plugins: &PluginCatalog<'_>) -> Scenario {
-        let (seed, swarm) = (origin.seed(), self.sized(origin.seed()));
+        let seed = origin.seed();
+        let swarm = self.sized(origin.seed());
         let recipe = match origin {
             Origin::Written(_) => return Scenario { seed: Some(seed), ..self.written.clone() },
             Origin::Seed(_) => return self.draw(seed, plugins),
@@ -224,7 +227,8 @@ impl Swarm {
 
     /// The faults and the length of a seed's run.
     fn faults_of(&self, seed: u64) -> (Faults, Duration) {
-        let (choices, time) = (Seed(seed).derive("swarm"), self.base.duration);
+        let choices = Seed(seed).derive("swarm");
+        let time = self.base.duration;
         let round = self.base.rounds().length;
         match (&self.base.faults, &self.extra) {
             (Faults::Planned(plan), _) if self.is_simulated => {
@@ -311,7 +315,8 @@ impl Swarm {
 
     /// The plan of a simulated run, and the input of its script.
     fn script_input(&self, plan: &Plan, seed: u64, failover: Option<Duration>) -> (Plan, ScriptInput) {
-        let (choices, longest) = (Seed(seed).derive("swarm"), self.base.rounds().length);
+        let choices = Seed(seed).derive("swarm");
+        let longest = self.base.rounds().length;
         let failover = failover.unwrap_or_else(|| economy::guess_failover(plan, choices)).min(longest / 6);
         let time = economy::length(&self.base, failover, choices, &self.tuning).min(longest);
         let plan = economy::compress(subset(plan, choices), failover, choices);

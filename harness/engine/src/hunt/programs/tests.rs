@@ -85,7 +85,8 @@ impl FakeCluster {
 
     /// The shrunk schedule, and the numbers of reruns that fail and that ran.
     fn shrink(&self, tries: usize) -> (ShrunkRun, (usize, usize)) {
-        let (engine, plugins) = (&Engine::new(Registry::standard()), &plugins());
+        let engine = &Engine::new(Registry::standard());
+        let plugins = &plugins();
         let trials = &Trials { engine, runner: self, journal: &self.journal, jobs: 1, notify: &|_| {} };
         let anomaly = &Anomaly { checker: "set".into(), signature: "lost".into() };
         let landmarks = &|_: &Scenario, _: &RunOutcome| Landmarks::default();
@@ -113,14 +114,15 @@ fn rounds_keep_the_limits_of_the_plan_and_survive_a_corpus_file() {
     let real =
         Swarm::new(&scenario("{kinds: [kill, pause, partition], interval: 5s, duration: 3s}"), &[], plugins).unwrap();
     for swarm in [real, simulated("{kinds: [partition, kill], keep_majority: true}")] {
-        let (format, mut counted) = (CaseFormat::new(&swarm.base, None), 0);
+        let format = CaseFormat::new(&swarm.base, None);
+        let mut counted = 0;
         for seed in 0..20 {
             // A burst of load rules out rounds.
             let Some(recipe) = swarm.informed(seed, None, &mut EventModel::default(), &|_| 4, false) else { continue };
             let recipes = vec![Arc::new(recipe)];
             assert_eq!(format.read(&format.write(&recipes), 1).unwrap(), (recipes.clone(), 0));
-            let (single, long) =
-                (swarm.draw(seed, plugins), swarm.scenario(&Origin::Derived(recipes[0].clone()), plugins));
+            let single = swarm.draw(seed, plugins);
+            let long = swarm.scenario(&Origin::Derived(recipes[0].clone()), plugins);
             assert_eq!(
                 (&long.faults, long.limits.round, long.duration),
                 (&single.faults, Some(single.duration), single.duration * 4)
@@ -210,7 +212,8 @@ fn a_failure_that_needs_no_fault_keeps_none() {
 
 #[test]
 fn resumed_shrinking_repeats_no_run() {
-    let (whole, resumed) = (FakeCluster::new(flaky), FakeCluster::new(flaky));
+    let whole = FakeCluster::new(flaky);
+    let resumed = FakeCluster::new(flaky);
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "{\"trial\": torn").unwrap();
     let reopen = |limit| {
@@ -246,7 +249,8 @@ fn nearby_runs_vary_seeds_times_and_load_but_not_the_order_of_faults() {
         (1..41).map(|number| nearby.run(number, &plugins())).collect()
     };
     let count = |runs: &[Scenario], is: &dyn Fn(&Scenario) -> bool| runs.iter().filter(|run| is(run)).count();
-    let (safety, is_busier) = (runs("linearizable"), |run: &Scenario| run.workload != repro.workload);
+    let safety = runs("linearizable");
+    let is_busier = |run: &Scenario| run.workload != repro.workload;
     assert_eq!([count(&safety, &|run| run.seed == repro.seed), count(&safety, &is_busier)], [0, 20]);
     assert!(count(&safety, &|run| run.faults != repro.faults) > 25);
     assert!(safety.iter().map(schedule).all(|faults| faults[0].end() < faults[1].at));
@@ -257,7 +261,8 @@ fn nearby_runs_vary_seeds_times_and_load_but_not_the_order_of_faults() {
 fn random_victims_become_names_or_the_leader() {
     let n2 = Selector::Names(vec!["n2".into()]);
     for (selector, leader, expected) in [("one", "n2", &Selector::Leader), ("one", "n1", &n2), ("n2", "n2", &n2)] {
-        let (kind, hosts) = ("kill".into(), vec!["n2".into()]);
+        let kind = "kill".into();
+        let hosts = vec!["n2".into()];
         let event = FaultEvent { fault: 1, stage: Stage::Start, kind, what: String::new(), hosts, links: vec![] };
         let scenario = scenario(&format!("[{{at: 1s, duration: 1s, kill: {selector}}}]"));
         let faults = pinned(&scenario, &[Injection { event, leader: Some(leader.into()) }]);

@@ -29,7 +29,8 @@ impl ProgramExecutor<'_> {
 
     /// The time by which a hunt can outlast its search's limit.
     pub(super) fn max_overtime(&self) -> Overtime {
-        let (scenario, shrink) = (&self.swarm.base, self.request.options.shrink);
+        let scenario = &self.swarm.base;
+        let shrink = self.request.options.shrink;
         let reruns = FURTHER_RERUNS.saturating_add(self.request.confirm.try_into().unwrap_or(u32::MAX));
         if self.swarm.is_simulated {
             let shrinking = shrink.saturating_add(shrink.min(MAX_HARDENING));

@@ -54,7 +54,8 @@ impl ProgramExecutor<'_> {
         }
         let checked = check::recorded(directory).ok()??;
         let clock = ScheduleClock::new(checked.events(), shrunk.scenario.rounds());
-        let (run, times) = (checked.view()?, FaultTimes::new(checked.events(), &clock));
+        let run = checked.view()?;
+        let times = FaultTimes::new(checked.events(), &clock);
         let kills = run.faults.iter().filter(|fault| aimed.contains(&fault.fault) && kills(&fault.kind));
         let fault = kills.filter(|fault| times.hits.contains(&fault.fault)).max_by_key(|fault| fault.start)?;
         let search = Search {
@@ -66,7 +67,8 @@ impl ProgramExecutor<'_> {
             deadline: Instant::now().checked_add(self.request.options.shrink.saturating_sub(shrunk.elapsed))?,
         };
         let original = search.place_in(directory, &checked)?;
-        let (end, start) = (search.end(&original), search.start(original));
+        let end = search.end(&original);
+        let start = search.start(original);
         if start == WindowEdge::Beyond(0) && end == WindowEdge::Beyond(0) {
             return None;
         }
@@ -99,7 +101,8 @@ impl Search<'_> {
     }
 
     fn place_in(&self, directory: &RunDir, checked: &RunResults) -> Option<Place> {
-        let (stream, run) = (event_stream::recorded(directory)?, checked.view()?);
+        let stream = event_stream::recorded(directory)?;
+        let run = checked.view()?;
         let fault = run.faults.iter().find(|fault| fault.fault == self.fault)?;
         let (calls, last_call) = calls_before_fault(&stream, fault, &self.host)?;
         Some(Place { calls, last_call: last_call.clone() })
@@ -108,7 +111,8 @@ impl Search<'_> {
     /// Runs the scenario with the fault after this many calls, and returns whether it shows the anomaly. `None` if the
     /// fault has struck elsewhere, or the run has neither this anomaly nor a valid verdict.
     fn strike_after(&self, calls: u64) -> Option<(Place, bool)> {
-        let (runner, scenario) = (&self.executor.opened().1, &self.shrunk.scenario);
+        let runner = &self.executor.opened().1;
+        let scenario = &self.shrunk.scenario;
         let deadline = self.deadline;
         let is_overdue = move || Instant::now() >= deadline;
         if is_overdue() || runner.batch.is_stopped() {
@@ -122,7 +126,8 @@ impl Search<'_> {
         let outcome = runner.outcome(scenario, run, Purpose::Confirm);
         // The scenario alone does not repeat this run, so nothing may refer to it.
         directory.discard();
-        let (place, outcome) = (place.filter(|place| place.calls == calls)?, outcome?);
+        let place = place.filter(|place| place.calls == calls)?;
+        let outcome = outcome?;
         if outcome.showing(self.anomaly).is_some() {
             return Some((place, true));
         }

@@ -303,8 +303,8 @@ impl WorkingOperations {
     ) -> Option<usize> {
         let workload = self.workload_of(slot)?;
         let index = self.find(workload, &completion.op).filter(|index| self.kinds[*index].is_open())?;
-        let (kind, TestedWorkload { is_refusal_an_outage, lease, .. }) =
-            (&mut self.kinds[index], &self.workloads[workload]);
+        let kind = &mut self.kinds[index];
+        let TestedWorkload { is_refusal_an_outage, lease, .. } = &self.workloads[workload];
         if is_answered(completion) {
             kind.served_by.insert(node);
             if kind.served_by.len() >= kind.breadth.nodes().min(limits.nodes) {

@@ -61,7 +61,9 @@ impl Generator for FollowUp {
 /// The nodes that a final read contacts if every attempt has the same outcome.
 fn contacted(mut op: Op, outcome: Outcome, follow_up: Option<Op>) -> Vec<usize> {
     let mut session = Sessions::new(&course()).open(0, 1);
-    let (mut read, mut generator, mut nodes) = (FinalRead::new(1, 3), FollowUp(follow_up), Vec::new());
+    let mut read = FinalRead::new(1, 3);
+    let mut generator = FollowUp(follow_up);
+    let mut nodes = Vec::new();
     while nodes.len() < 20 {
         nodes.push(session.contact);
         let completion = session.complete(op.clone(), Done { outcome, ..Done::client_timeout() }, false, &[]);

@@ -28,7 +28,9 @@ fn the_last_round_starts_when_the_recovery_limit_has_passed() {
     let config = RunConfig { recovery: secs(20), ..course() };
     let tracker = StaleOn(vec![config.nodes[1].clone()], 1);
     for round_takes in [Duration::ZERO, secs(3), secs(60)] {
-        let (mut repeats, mut now, mut starts) = (Repeats::new(secs(100)), secs(100) + round_takes, Vec::new());
+        let mut repeats = Repeats::new(secs(100));
+        let mut now = secs(100) + round_takes;
+        let mut starts = Vec::new();
         while let Some((pause, reads)) = repeats.next_round(&tracker, &config, now) {
             assert_eq!(reads.iter().map(|read| read.node).collect::<Vec<_>>(), [1]);
             starts.push(now + pause);
@@ -50,7 +52,8 @@ fn reads_are_repeated_while_the_backlog_shrinks_and_up_to_a_bound() {
     let config = RunConfig { recovery: secs(10), ..course() };
     // One update takes effect each second, until the worker stops.
     for (stops_at, ends, is_draining) in [(0, 10..=10, false), (40, 50..=60, false), (900, 100..=110, true)] {
-        let (mut repeats, mut now) = (Repeats::new(secs(0)), secs(0));
+        let mut repeats = Repeats::new(secs(0));
+        let mut now = secs(0);
         let at = |now: Duration| StaleOn(vec![config.nodes[0].clone()], 1_000 - now.as_secs().min(stops_at));
         while let Some((pause, _)) = repeats.next_round(&at(now), &config, now) {
             now += pause;

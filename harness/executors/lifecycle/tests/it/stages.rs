@@ -12,7 +12,8 @@ use crate::{course, secs};
 fn drive(profile: Profile, milestones: &[Milestone]) -> (Vec<Phase>, Vec<Task>, String) {
     let course = course();
     let mut lifecycle = Lifecycle::new(&course, profile);
-    let (mut phases, mut tasks) = (Vec::new(), Vec::new());
+    let mut phases = Vec::new();
+    let mut tasks = Vec::new();
     for (milestone, second) in milestones.iter().zip(0..) {
         if let Some(transition) = lifecycle.advance(milestone.clone(), secs(second)) {
             phases.extend(transition.phase);

@@ -77,7 +77,8 @@ fn sync(disk: &mut Disk, logs: &mut NumberStore) {
 #[test]
 fn reordering_leaves_a_hole_in_front_of_later_records() {
     for seed in 0..20 {
-        let (mut disk, mut logs) = (Disk::default(), NumberStore::default());
+        let mut disk = Disk::default();
+        let mut logs = NumberStore::default();
         disk.append(logs.hold(1));
         sync(&mut disk, &mut logs);
         disk.append(logs.hold(2));
@@ -93,8 +94,10 @@ fn reordering_leaves_a_hole_in_front_of_later_records() {
 /// Writes numbered records at random, then loses power or kills the process, and recovers.
 fn crash(seed: u64, power: bool) -> (LogRecovery, Vec<u64>, u64, u64) {
     let decide = |topic: u64, number: u64| Seed(seed).decide(&[topic, number]);
-    let (mut disk, mut logs) = (Disk::default(), NumberStore::default());
-    let (mut written, mut durable) = (0, 0);
+    let mut disk = Disk::default();
+    let mut logs = NumberStore::default();
+    let mut written = 0;
+    let mut durable = 0;
     for step in 0..decide(0, 0).below(40) {
         match decide(1, step).below(6) {
             0..3 => {
@@ -180,7 +183,8 @@ fn a_flipped_bit_ahead_of_a_durable_mark_is_found_at_the_start() {
 
 /// A disk with `records` records, each synced separately.
 fn with_records(records: u64) -> (Disk, NumberStore) {
-    let (mut disk, mut logs) = (Disk::default(), NumberStore::default());
+    let mut disk = Disk::default();
+    let mut logs = NumberStore::default();
     for record in 0..records {
         disk.append(logs.hold(record));
         sync(&mut disk, &mut logs);

@@ -62,7 +62,8 @@ impl ActiveRun<'_> {
         let now = self.s.now;
         let (name, clock) = self.host_and_clock(host);
         let active = self.changes_of(name);
-        let (mut descriptions, mut ok) = (Vec::new(), true);
+        let mut descriptions = Vec::new();
+        let mut ok = true;
         for kind in clocks.kinds() {
             let changes: Vec<ClockChange> =
                 active.iter().filter(|(clocks, _)| clocks.kinds().contains(kind)).map(|(_, c)| *c).collect();

@@ -11,7 +11,8 @@ impl ActiveRun<'_> {
     /// Kills a node and replaces its log by the one of `age` ago, or by an empty one.
     pub(super) fn replace_data(&mut self, fault: u64, node: usize, age: Option<Duration>) {
         self.inject_host_fault(fault, node, HostFault::Kill);
-        let (name, disk) = (&self.plan.config.nodes[node], &mut self.s.nodes[node].disk);
+        let name = &self.plan.config.nodes[node];
+        let disk = &mut self.s.nodes[node].disk;
         let before = disk.records().len();
         match age {
             Some(age) => disk.restore(self.s.now.saturating_sub(nanos(age)), self.machines),

@@ -102,8 +102,10 @@ impl ActiveRun<'_> {
     /// Sends probes along each of the fault's links.
     pub(super) fn measure_links(&mut self, active: &ActiveFault, fault: LinkFault, stage: Stage) -> FaultFindings {
         let mut problems = Vec::new();
-        let (mut silent, mut arrived) = (0, 0);
-        let (links, is_cut) = (self.links_of(&active.resolved), self.links_cut_by_others());
+        let mut silent = 0;
+        let mut arrived = 0;
+        let links = self.links_of(&active.resolved);
+        let is_cut = self.links_cut_by_others();
         for (from, to) in &links {
             let cut = is_cut[self.s.links.link(*from, *to)] || (stage == Stage::Start && fault == LinkFault::Cut);
             let reached = self.s.links.passes(*from, *to);
@@ -210,7 +212,8 @@ fn probes(share: Share) -> u64 {
 fn check_probes(fault: LinkFault, totals: &ProbeTotals, links: u64, silent: bool) -> (bool, String) {
     let sent = totals.sent;
     let share = |count: u64, share: Share, summary: &str| {
-        let (all, p) = (sent as f64, share.fraction());
+        let all = sent as f64;
+        let p = share.fraction();
         let off = (count as f64 - all * p).abs();
         // Other faults on the same link may raise the count.
         let good = count > 0 && (off <= 5.0 * (all * p * (1.0 - p)).sqrt() + 3.0 || count as f64 > all * p);

@@ -35,7 +35,8 @@ impl ActiveRun<'_> {
     /// Sends the request for a node's current change.
     pub(crate) fn attempt_change(&mut self, node: u16) {
         let Some(at) = self.current_change(node) else { return };
-        let (add, index) = (self.s.admin.changes[at].add, usize::from(node));
+        let add = self.s.admin.changes[at].add;
+        let index = usize::from(node);
         let state = &mut self.s.nodes[index];
         if add && !state.absent && !state.leaving {
             return self
@@ -60,8 +61,10 @@ impl ActiveRun<'_> {
     /// towards the recovery limit.
     pub(crate) fn change_answered(&mut self, node: u16, done: Done) {
         let Some(at) = self.current_change(node) else { return };
-        let (PendingChange { add, since, .. }, index) = (self.s.admin.changes[at], usize::from(node));
-        let (name, verb) = (&self.plan.config.nodes[index], if add { "added" } else { "removed" });
+        let PendingChange { add, since, .. } = self.s.admin.changes[at];
+        let index = usize::from(node);
+        let name = &self.plan.config.nodes[index];
+        let verb = if add { "added" } else { "removed" };
         let waited = Duration::from_nanos(self.s.now - since);
         if done.outcome != Outcome::Ok {
             let unhindered = waited.min(self.lifecycle.elapsed(Duration::from_nanos(self.s.now)));

@@ -150,7 +150,8 @@ impl ActiveRun<'_> {
         metrics: &mut EvidenceMetrics,
     ) -> Option<(String, bool)> {
         let Some(node) = self.s.nodes.get(host) else { return self.measure_slow_client(effect, host, stage) };
-        let (name, faults) = (&self.plan.config.nodes[host], &node.process_faults);
+        let name = &self.plan.config.nodes[host];
+        let faults = &node.process_faults;
         Some(match (effect, stage) {
             (HostFault::CrashLoop { .. }, Stage::Start) => {
                 (format!("{name} was killed {} times so far", faults.crash_loop_kills), faults.crash_loop_kills >= 1)

@@ -133,7 +133,8 @@ fn air_traffic_control(seed: u64, failover: Failover, nodes: usize) -> (SimRun, 
         links.push(cut(0, "n3"));
     }
     let fault = Fault::from(Grudge::Links { links, one_way: false });
-    let (at, duration) = (Duration::from_secs(1), Duration::from_secs(3));
+    let at = Duration::from_secs(1);
+    let duration = Duration::from_secs(3);
     plan.config.schedule = vec![TimedFault::new(1, at, duration, fault)];
     let seed = Seed(seed).derive("target");
     let config = primary_backup::Config { failover, ..primary_backup::Config::new(nodes as u16, seed) };

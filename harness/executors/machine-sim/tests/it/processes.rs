@@ -89,7 +89,8 @@ fn memory_limit_kills_in_some_runs() {
 
 #[test]
 fn descriptor_limit_blocks_only_new_connections() {
-    let (from, to) = (500 * MS, 3000 * MS);
+    let from = 500 * MS;
+    let to = 3000 * MS;
     let none = on(Selector::All, HostFault::Descriptors { spare: 0 }, from, to - from);
     let run = |schedule| run_for(3, Duration::from_secs(4), schedule);
     let alone = run(vec![none.clone()]);
@@ -108,12 +109,14 @@ fn descriptor_limit_blocks_only_new_connections() {
 
 #[test]
 fn slow_hosts_do_less() {
-    let (from, to) = (500 * MS, 1500 * MS);
+    let from = 500 * MS;
+    let to = 1500 * MS;
     let free = run(5, Vec::new());
     let clients = Selector::Names((1..=5).map(|client| format!("c{client}").into()).collect());
     for selector in [Selector::All, clients] {
         let slow = run(5, vec![on(selector.clone(), HostFault::Slow(Share::percent(10)), from, to - from)]);
-        let (less, more) = (succeeded(&slow, from, to), succeeded(&free, from, to));
+        let less = succeeded(&slow, from, to);
+        let more = succeeded(&free, from, to);
         assert!(less * 2 < more && less > 0, "{selector:?}: {less} instead of {more}");
         assert!(evidence(&slow, 1, Stage::Start).what.contains("10%"));
     }

@@ -95,7 +95,8 @@ fn a_finished_workload_waits_for_an_injected_fault_on_request() {
     (scheduled.config.schedule, scheduled.config.min_time) = (vec![cut.clone()], cut.at);
     for extends in [true, false] {
         steer(&plan, true, |execution| {
-            let (mut is_injected, mut due) = (false, None);
+            let mut is_injected = false;
+            let mut due = None;
             let steered = execution.resume(&mut |controls| {
                 if controls.main_time().is_some() && !std::mem::replace(&mut is_injected, true) {
                     controls.inject(cut.clone());

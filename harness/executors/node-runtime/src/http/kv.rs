@@ -181,7 +181,8 @@ async fn respond(api: &Api, headers: &HeaderMap, uri: &Uri, op: Result<Op, BadRe
 
 /// The status, the name and the message of an error.
 fn describe(refusal: &Refusal) -> (StatusCode, &'static str, &'static str) {
-    let (unavailable, conflict) = (StatusCode::SERVICE_UNAVAILABLE, StatusCode::CONFLICT);
+    let unavailable = StatusCode::SERVICE_UNAVAILABLE;
+    let conflict = StatusCode::CONFLICT;
     match refusal {
         Refusal::NotLeader { leader: Some(_) } => {
             (unavailable, "not-leader", "this node is not the leader; retry on the leader")

@@ -25,7 +25,8 @@ fn chaotic_server(seed: Seed, effective: PossiblyApplied) -> SocketAddr {
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
         for (connection, stream) in (0..).zip(listener.incoming()) {
-            let (seed, effective) = (seed, Arc::clone(&effective));
+            let seed = seed;
+            let effective = Arc::clone(&effective);
             // An error here is a connection that broke, as intended.
             std::thread::spawn(move || serve(stream?, seed, connection, &effective));
         }
@@ -132,7 +133,9 @@ fn possibly_applied_requests_are_never_reported_as_failed() {
         outcomes
     });
     let effective = effective.lock().unwrap();
-    let (mut ok, mut failed, mut unknown) = (0, 0, 0);
+    let mut ok = 0;
+    let mut failed = 0;
+    let mut unknown = 0;
     for (sequence, outcome) in outcomes {
         match outcome {
             Outcome::Ok { .. } => {
@@ -173,7 +176,8 @@ fn forgotten_connections_cost_one_request() {
     });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let send = || {
-        let (pool, request) = (Arc::clone(&pool), || Request::new(r#"{"sequence": 1}"#.into()));
+        let pool = Arc::clone(&pool);
+        let request = || Request::new(r#"{"sequence": 1}"#.into());
         runtime.spawn(async move { pool.send(request, Duration::from_secs(60), |_, _| Some(())).await })
     };
     let is_answered = |request| matches!(runtime.block_on(request), Ok(Event::Answered(())));

@@ -336,13 +336,15 @@ fn node_out_of_descriptors_serves_open_connections_without_spinning() {
             let clock = nix::time::ClockId::pid_cpu_clock_id(nix::unistd::Pid::from_raw(pid as i32)).unwrap();
             Duration::from(nix::time::clock_gettime(clock).unwrap())
         };
-        let (began, before) = (std::time::Instant::now(), used());
+        let began = std::time::Instant::now();
+        let before = used();
         // The existing connection still works.
         for i in 0..20 {
             assert!(matches!(put(&i.to_string()).await, Outcome::Ok { .. }));
         }
         std::thread::sleep(Duration::from_millis(500));
-        let (took, used) = (began.elapsed(), used() - before);
+        let took = began.elapsed();
+        let used = used() - before;
         assert!(used < took / 2, "the idle node used {used:?} of CPU in {took:?}");
         drop(connections);
     });

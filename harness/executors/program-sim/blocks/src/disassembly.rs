@@ -41,11 +41,12 @@ impl Flow {
 /// The addresses of the blocks of `functions`, in ascending order. If the code `is_fixed` at its address, any constant
 /// may be a pointer.
 pub(crate) fn blocks(text: Text<'_>, functions: &[Range<u64>], is_fixed: bool) -> Vec<u64> {
-    let (mut pointers, mut instructions) = (Vec::new(), Vec::new());
+    let mut pointers = Vec::new();
+    let mut instructions = Vec::new();
     let mut split = |function: &Range<u64>| {
         let code = text.slice(function)?;
-        let (mut decoder, mut instruction) =
-            (Decoder::try_with_ip(64, code.bytes, code.address, DecoderOptions::NONE).ok()?, Instruction::default());
+        let mut decoder = Decoder::try_with_ip(64, code.bytes, code.address, DecoderOptions::NONE).ok()?;
+        let mut instruction = Instruction::default();
         let mut is_valid = true;
         instructions.clear();
         while decoder.can_decode() {
@@ -72,7 +73,8 @@ pub(crate) fn blocks(text: Text<'_>, functions: &[Range<u64>], is_fixed: bool) -
 pub fn operations(code: &[u8], address: u64) -> Vec<(u64, Operation)> {
     let function = address..address.saturating_add(code.len() as u64);
     let Ok(decoder) = Decoder::try_with_ip(64, code, address, DecoderOptions::NONE) else { return Vec::new() };
-    let (mut flows, mut all) = (Vec::new(), Vec::new());
+    let mut flows = Vec::new();
+    let mut all = Vec::new();
     for instruction in decoder {
         let points_inside = pointer(&instruction, false).is_some_and(|at| at != address && function.contains(&at));
         if instruction.is_invalid() || points_inside {
@@ -81,7 +83,9 @@ pub fn operations(code: &[u8], address: u64) -> Vec<(u64, Operation)> {
         flows.push((instruction.ip(), Flow::of(&instruction)));
         all.push(Operation::of(&instruction));
     }
-    let (leaders, mut reached, mut is_reached) = (leaders(&flows, &function).unwrap_or_default(), Vec::new(), false);
+    let leaders = leaders(&flows, &function).unwrap_or_default();
+    let mut reached = Vec::new();
+    let mut is_reached = false;
     for ((at, flow), operation) in flows.into_iter().zip(all) {
         is_reached |= leaders.binary_search(&at).is_ok();
         if is_reached && operation != Operation::Other {
@@ -111,8 +115,10 @@ fn pointer(instruction: &Instruction, is_fixed: bool) -> Option<u64> {
 
 /// The first instructions of a function's blocks, or `None` if a branch leads into the middle of an instruction.
 fn leaders(instructions: &[(u64, Flow)], function: &Range<u64>) -> Option<Vec<u64>> {
-    let (mut is_leader, mut is_visited) = (vec![false; instructions.len()], vec![false; instructions.len()]);
-    let (mut pending, mut has_switch) = (vec![0], false);
+    let mut is_leader = vec![false; instructions.len()];
+    let mut is_visited = vec![false; instructions.len()];
+    let mut pending = vec![0];
+    let mut has_switch = false;
     while let Some(first) = pending.pop() {
         let Some(leader) = is_leader.get_mut(first) else { continue };
         *leader = true;

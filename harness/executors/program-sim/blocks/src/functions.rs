@@ -38,8 +38,10 @@ pub(crate) fn ranges(sections: &SectionTable<'_, FileHeader64<LE>>, file: &[u8],
 }
 
 fn unwound(address: u64, data: &[u8]) -> Vec<Range<u64>> {
-    let (section, bases) = (EhFrame::new(data, gimli::LittleEndian), BaseAddresses::default().set_eh_frame(address));
-    let (mut entries, mut ranges) = (section.entries(&bases), Vec::new());
+    let section = EhFrame::new(data, gimli::LittleEndian);
+    let bases = BaseAddresses::default().set_eh_frame(address);
+    let mut entries = section.entries(&bases);
+    let mut ranges = Vec::new();
     while let Ok(Some(entry)) = entries.next() {
         let CieOrFde::Fde(partial) = entry else { continue };
         let Ok(function) = partial.parse(EhFrame::cie_from_offset) else { break };

@@ -22,7 +22,8 @@ impl Prologue {
         let header = FileHeader64::<LE>::parse(library).ok()?;
         let symbols = header.sections(LE, library).ok()?.symbols(LE, library, elf::SHT_DYNSYM).ok()?;
         let symbol = symbols.iter().find(|symbol| symbols.symbol_name(LE, symbol) == Ok(function.as_bytes()))?;
-        let (address, mut segments) = (symbol.st_value(LE), header.program_headers(LE, library).ok()?.iter());
+        let address = symbol.st_value(LE);
+        let mut segments = header.program_headers(LE, library).ok()?.iter();
         let code = segments.find_map(|segment| segment.data_range(LE, library, address, symbol.st_size(LE)).ok()?)?;
         let mut decoder = Decoder::new(64, code, DecoderOptions::NONE);
         while decoder.position() < JUMP_BYTES {

@@ -71,7 +71,8 @@ shared! {
 impl Kernel {
     /// Fills in the page for a thread that is about to run its own code.
     pub fn publish_clocks(&mut self, id: ThreadId) {
-        let (process, reads) = (self.process_of(id), self.threads[id].reads);
+        let process = self.process_of(id);
+        let reads = self.threads[id].reads;
         let max_repeats = if process.calibration_budget > 0 { FREE_REPEATS } else { u64::MAX };
         let [realtime, monotonic, boottime] = self.hosts[process.host as usize].offsets;
         let now = self.now - process.clock_lag;

@@ -179,7 +179,8 @@ mod tests {
     fn calls_arrive_whole_and_in_order_while_the_server_runs_beside_the_shim() {
         const ATTEMPTS: u64 = 20_000;
         let queue = open_queue();
-        let (mut added, mut taken) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut taken = Vec::new();
         std::thread::scope(|scope| {
             let shim = scope.spawn(|| added.extend((0..ATTEMPTS).map(write).filter(|call| push(&queue, *call))));
             while !shim.is_finished() {

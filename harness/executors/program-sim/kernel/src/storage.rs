@@ -29,7 +29,8 @@ shared! {
 impl FileName {
     /// Keeps the start of a long name.
     pub fn new(name: &[u8]) -> FileName {
-        let (length, mut bytes) = (name.len().min(MAX_NAME_BYTES), [0; MAX_NAME_BYTES]);
+        let length = name.len().min(MAX_NAME_BYTES);
+        let mut bytes = [0; MAX_NAME_BYTES];
         bytes[..length].copy_from_slice(&name[..length]);
         FileName { length: length as u8, bytes }
     }
@@ -197,7 +198,8 @@ impl Kernel {
 
     /// The time that a call takes to sync a healthy disk. The harness's own probes take none.
     pub fn sync_latency(&self, call: &Call) -> Nanos {
-        let (Range { start, end }, draw) = (SYNC_LATENCY, self.latency_bits(call.thread, 0));
+        let Range { start, end } = SYNC_LATENCY;
+        let draw = self.latency_bits(call.thread, 0);
         if call.pid == self.controller { 0 } else { start + draw % (end - start) }
     }
 

@@ -149,8 +149,12 @@ impl Kernel {
         } else {
             self.record_stop(id, Cause::Call(number), sp);
         }
-        let (tid, process, started) = (self.threads[id].tid, self.process_of(id), self.now);
-        let (pid, host, site) = (process.pid, process.host, process.site(sp));
+        let tid = self.threads[id].tid;
+        let process = self.process_of(id);
+        let started = self.now;
+        let pid = process.pid;
+        let host = process.host;
+        let site = process.site(sp);
         let call =
             Call { thread: id, tid, pid, host, number, args, site, is_free, started, woken: Nothing, progress: 0 };
         self.threads[id].call = Just(call);
@@ -159,7 +163,8 @@ impl Kernel {
     /// Ends a thread's call with a simulated result.
     pub fn complete_call(&mut self, id: ThreadId, result: i64) {
         let thread = &mut self.threads[id];
-        let (polls, number) = (thread.polls, thread.call.get().map(|call| call.number));
+        let polls = thread.polls;
+        let number = thread.call.get().map(|call| call.number);
         // An unrelated file in a directory counts only if the program then acts differently.
         let hashed = if number == Some(abi::GETDENTS64) { result.min(1) } else { result };
         self.trace.hash = mix(self.trace.hash, [self.now, thread.tid as u64, hashed as u64]);

@@ -63,6 +63,7 @@ fn compile_call(number: i64, rules: &[(usize, Rule)]) -> Vec<Instruction> {
 fn allow_shim() -> [Instruction; 6] {
     let load =
         |offset| Instruction { k: offset_of!(libc::seccomp_data, instruction_pointer) as u32 + offset, ..load_low(0) };
-    let (high, low) = ((shim::BASE >> 32) as u32, shim::BASE as u32);
+    let high = (shim::BASE >> 32) as u32;
+    let low = shim::BASE as u32;
     [load(4), skip_if_equal(high, 0, 4), load(0), and(!(shim::CODE_BYTES as u32 - 1)), skip_if_equal(low, 0, 1), ALLOW]
 }

@@ -26,7 +26,8 @@ pub(crate) fn launch(config: &Config, filter: &[Instruction]) -> io::Result<Pid>
     for (name, value) in &config.env {
         env.push(CString::new([name.as_bytes(), b"=", value.as_bytes()].concat())?);
     }
-    let (argv, envp) = (pointers(&args), pointers(&env));
+    let argv = pointers(&args);
+    let envp = pointers(&env);
     let (gate, mut open_gate) = io::pipe()?;
 
     // SAFETY: the child makes only system calls, on buffers that were built before the fork, and never returns.

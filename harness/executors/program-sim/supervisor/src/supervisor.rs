@@ -35,7 +35,8 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     }
     switching::prepare();
     let pid = launch::launch(&config, &rules.compile())?;
-    let (time_limit, stop_burst) = (config.time_limit, config.stop_burst);
+    let time_limit = config.time_limit;
+    let stop_burst = config.stop_burst;
     let mut supervisor = Supervisor { cx, subsystems, rules, time_limit, stop_burst, max_excess: stop_burst };
     if let Err(errno) = supervisor.adopt(pid) {
         supervisor.cx.kill(pid);
@@ -141,7 +142,8 @@ impl Supervisor {
         if self.cx.kernel.trace.excess > self.max_excess {
             self.max_excess = self.max_excess.max(self.bursts_of_hosts());
         }
-        let (cx, burst) = (&mut self.cx, self.max_excess);
+        let cx = &mut self.cx;
+        let burst = self.max_excess;
         if cx.kernel.is_exhausted {
             cx.abort("the programs exceed the simulator's limits on threads, descriptors or buffered data");
         } else if let Some(limit) = self.time_limit.filter(|limit| cx.now() > *limit) {
@@ -206,7 +208,8 @@ impl Supervisor {
     /// Takes the next step of the thread that has the turn.
     fn step(&mut self, tid: Tid) -> Result<(), Errno> {
         let thread = self.cx.thread(tid)?;
-        let (id, has_signal) = (thread.id, thread.signal != 0);
+        let id = thread.id;
+        let has_signal = thread.signal != 0;
         if self.cx.kernel.thread(id).frame.is_some() {
             return self.resume(tid);
         }
@@ -228,7 +231,8 @@ impl Supervisor {
         let Some((tid, stop)) = self.run_past_breakpoints(tid)? else { return Ok(()) };
         let cx = &mut self.cx;
         let thread = cx.thread(tid)?;
-        let (id, registers) = (thread.id, thread.registers);
+        let id = thread.id;
+        let registers = thread.registers;
         match stop {
             Stop::Call => {
                 // Otherwise the shim has recorded the call, and left it to the supervisor.

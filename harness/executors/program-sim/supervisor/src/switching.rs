@@ -43,7 +43,8 @@ fn set_traps(traps: bool) {
 
 /// Retries the instruction without the traps. A second fault is a real one, and kills the process.
 extern "C" fn on_fault(signal: i32) {
-    let (mut mode, errno) = (0, nix::errno::Errno::last_raw());
+    let mut mode = 0;
+    let errno = nix::errno::Errno::last_raw();
     // SAFETY: `mode` is valid for writes, and the default action needs no handler.
     unsafe {
         libc::prctl(libc::PR_GET_TSC, &mut mode);

@@ -109,7 +109,8 @@ pub(crate) fn poll(descriptors: &mut [libc::pollfd]) -> Result<i64, Errno> {
 
 /// The real CPU time of a process, or zero if it is gone.
 pub(crate) fn cpu_time(pid: Pid) -> Duration {
-    let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    let mut clock = 0;
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: both pointers are valid for writes.
     unsafe {
         if libc::clock_getcpuclockid(pid, &mut clock) == 0 {
@@ -199,7 +200,8 @@ impl Identity {
 pub(crate) fn identity(file: &OwnedFd) -> Result<Identity, Errno> {
     const AT_STATX_DONT_SYNC: i32 = 0x4000;
     const STATX_TYPE_AND_INO: u32 = 0x101;
-    let (mut words, flags) = ([0u32; 64], libc::AT_EMPTY_PATH | AT_STATX_DONT_SYNC);
+    let mut words = [0u32; 64];
+    let flags = libc::AT_EMPTY_PATH | AT_STATX_DONT_SYNC;
     // SAFETY: the path is terminated, and `words` has the size of a `struct statx`.
     check(unsafe {
         libc::syscall(libc::SYS_statx, file.as_raw_fd(), c"".as_ptr(), flags, STATX_TYPE_AND_INO, &raw mut words)

@@ -178,7 +178,8 @@ impl Cluster {
     /// Withdraws a node's excuses whenever its ready incarnation has run for [`RECOVERY_TIME`], until that ends.
     pub(super) async fn expire_excuses(self: Arc<Self>, node: usize, incarnation: u64) {
         let is_replaced = |state: &Node| matches!(state.data_change, Some(DataChange::Wiped | DataChange::Restored));
-        let (mut undisturbed, mut failed) = (Duration::ZERO, 0);
+        let mut undisturbed = Duration::ZERO;
+        let mut failed = 0;
         while self.disks.get(node).is_some() || is_replaced(&self.nodes[node].lock()) {
             tokio::time::sleep(POLL_INTERVAL).await;
             if !self.nodes[node].lock().is_running(incarnation) {
@@ -239,7 +240,8 @@ mod tests {
 
     #[test]
     fn a_fatal_signal_is_recognized_directly_and_through_a_shell() {
-        let (killed, exited) = (|signal| Exit(signal), |code: i32| Exit(code << 8));
+        let killed = |signal| Exit(signal);
+        let exited = |code: i32| Exit(code << 8);
         for (exit, kind) in [
             (exited(0), ExitKind::Orderly),
             (exited(libc::SIGSEGV), ExitKind::Orderly),

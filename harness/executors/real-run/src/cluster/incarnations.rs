@@ -175,7 +175,8 @@ impl Cluster {
         let incarnation = self.nodes[node].lock().incarnation;
         let mut ready = self.ready[node].subscribe();
         let deadline = Instant::now() + timeout;
-        let (name, log) = (self.node_names[node].clone(), self.log(node));
+        let name = self.node_names[node].clone();
+        let log = self.log(node);
         let fails = async {
             while self.is_up(node) {
                 let setup = self.nodes[node].lock().setup.clone();

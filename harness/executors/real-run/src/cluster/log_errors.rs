@@ -47,7 +47,8 @@ const MAX_QUOTED_CHARS: usize = 300;
 
 /// The lines in the last `limit` bytes of a range of a log. An unreadable log is empty.
 fn read(log: &Path, range: Range<u64>, limit: u64) -> Vec<Line> {
-    let (start, mut bytes) = (range.start.max(range.end.saturating_sub(limit)), Vec::new());
+    let start = range.start.max(range.end.saturating_sub(limit));
+    let mut bytes = Vec::new();
     let _: io::Result<usize> = File::open(log).and_then(|mut file| {
         file.seek(SeekFrom::Start(start))?;
         file.take(range.end.saturating_sub(start)).read_to_end(&mut bytes)
@@ -106,7 +107,9 @@ pub(crate) async fn watch_for_retry_loops(cluster: &Cluster, limit: Duration) ->
             suspects.retain(|suspect| !usual.contains(&suspect.template));
         }
     }
-    let (deadline, mut quiet, mut is_late) = (Instant::now() + limit, QUIET[0], false);
+    let deadline = Instant::now() + limit;
+    let mut quiet = QUIET[0];
+    let mut is_late = false;
     while !suspects.is_empty() && !is_late {
         // Only a line after the deadline shows that the retries have outlasted it.
         is_late = Instant::now() >= deadline;
@@ -119,7 +122,8 @@ pub(crate) async fn watch_for_retry_loops(cluster: &Cluster, limit: Duration) ->
     // The choice must not depend on the node or on the phase of the loop, because it names the finding.
     let first = suspects.iter().min_by_key(|one| &one.template).filter(|_| is_whole());
     let Some(Suspect { node, line, .. }) = first else { return false };
-    let (node, value) = (cluster.node_names[*node].clone(), line.as_str().into());
+    let node = cluster.node_names[*node].clone();
+    let value = line.as_str().into();
     cluster.recorder.record(EventKind::Fact(Fact { node, what: "keeps-logging".into(), value }));
     true
 }

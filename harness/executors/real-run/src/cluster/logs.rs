@@ -196,7 +196,8 @@ impl Cluster {
 
 /// Reads each log when `writes` reports it, or else at intervals.
 fn follow(cluster: &Weak<Cluster>, count: usize, mut writes: Option<Writes>) {
-    let (mut unread, mut last_read) = (vec![true; count], None::<Instant>);
+    let mut unread = vec![true; count];
+    let mut last_read = None::<Instant>;
     while let Some(cluster) = cluster.upgrade() {
         for (node, (state, is_unread)) in cluster.nodes.iter().zip(&mut unread).enumerate() {
             let mut state = state.lock();

@@ -100,7 +100,8 @@ impl Cluster {
 
     /// Whether the target wants another process after this exit, such as an idle one in place of a job.
     fn target_replaces(&self, node: usize, exit: Exit) -> bool {
-        let (data, is_clean) = (data_directory(&self.directory, &self.node_names[node]), exit.0 == 0);
+        let data = data_directory(&self.directory, &self.node_names[node]);
+        let is_clean = exit.0 == 0;
         let replaces = self.target.restarts(node, &data, is_clean, !self.scheduler.has_begun());
         if replaces && is_clean {
             self.nodes[node].lock().has_completed = true;
@@ -134,7 +135,8 @@ impl Cluster {
 
     /// Records that a node is still in the role that was last recorded.
     pub(super) fn role_confirmed(&self, node: usize, count: u64) {
-        let (host, value) = (self.node_names[node].clone(), count as f64);
+        let host = self.node_names[node].clone();
+        let value = count as f64;
         self.recorder.record(EventKind::Sample(Sample { host, what: ROLE_POLLS.into(), value }));
     }
 
@@ -235,7 +237,8 @@ async fn receive_messages(cluster: &Arc<Cluster>, node: usize, incarnation: u64,
             Ok(Some(NodeMessage::Sent { messages, bytes })) => {
                 for (metric, count) in [("messages", Some(messages)), ("bytes", bytes)] {
                     if let Some(count) = count {
-                        let (host, value) = (cluster.node_names[node].clone(), count as f64);
+                        let host = cluster.node_names[node].clone();
+                        let value = count as f64;
                         cluster.recorder.record(EventKind::Sample(Sample { host, what: metric.into(), value }));
                     }
                 }

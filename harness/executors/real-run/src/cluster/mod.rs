@@ -233,8 +233,8 @@ impl Cluster {
         let timeouts = Timeouts::new(plan, site.timeout_scale());
         let skews = Skews::new(plan.may_skew_clocks());
         let fault_scheduler = FaultScheduler::new(&plan.config).in_rounds(plan.rounds);
-        let (initial_traps, is_precise) =
-            (fault_scheduler.initial_traps(), plan.config.schedule.iter().any(duress_scheduler::is_precise));
+        let initial_traps = fault_scheduler.initial_traps();
+        let is_precise = plan.config.schedule.iter().any(duress_scheduler::is_precise);
         let scheduler = SchedulerHandle::new(fault_scheduler, recorder.clone(), wakeups, is_precise);
         let cluster = Arc::new(Cluster {
             prerequisites: (0..plan.config.nodes.len()).map(|node| target.prerequisites(node)).collect(),

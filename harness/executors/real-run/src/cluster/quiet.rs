@@ -61,7 +61,8 @@ pub(crate) async fn watch_for_heavy_work(cluster: &Cluster, limit: Duration) -> 
     };
     while work > BUSY_FACTOR * healthy && cluster.is_whole() {
         if Instant::now() >= deadline {
-            let (node, value) = (cluster.node_names[node].clone(), Value::Int((work * 1e6) as i64));
+            let node = cluster.node_names[node].clone();
+            let value = Value::Int((work * 1e6) as i64);
             cluster.recorder.record(EventKind::Fact(Fact { node, what: "keeps-working".into(), value }));
             return true;
         }

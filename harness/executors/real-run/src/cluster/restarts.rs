@@ -140,7 +140,8 @@ impl Cluster {
 
     /// The host whose latest fault explains the exit of a process that started at `started`.
     fn disturbed_dependency(&self, node: usize, started: Instant, has_policy: bool) -> Option<Host> {
-        let (name, dependencies) = (&self.node_names[node], self.dependencies(node, has_policy));
+        let name = &self.node_names[node];
+        let dependencies = self.dependencies(node, has_policy);
         for fault in self.disturbances.lock().values().rev() {
             // A dependency whose threads are preempted stays available.
             if fault.kind == Kind::Preempt || fault.until.is_some_and(|until| until < started) {
@@ -185,7 +186,8 @@ impl Cluster {
 
     /// Whether a node is restarted after this exit. If so, records the exit.
     pub(super) fn schedule_restart(&self, node: usize, exit: Exit) -> bool {
-        let (name, policy) = (&self.node_names[node], self.target.restart_policy(node));
+        let name = &self.node_names[node];
+        let policy = self.target.restart_policy(node);
         let Some(reason) = self.restart_reason(node, exit, policy) else { return false };
         let mut state = self.nodes[node].lock();
         state.restarts.schedule(policy.is_some(), reason != ExitReason::Clean);

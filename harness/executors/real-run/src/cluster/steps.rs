@@ -110,7 +110,9 @@ impl Cluster {
         let no_result = RunError::Harness(format!("the step reported no result; see {log}"));
         let log = self.directory.join(log);
         let plan = plan.reporting_as(&Writer::Command, &directory);
-        let (cluster, host, plan) = (self.clone(), name.clone(), ProcessPlan { working_dir: Some(directory), ..plan });
+        let cluster = self.clone();
+        let host = name.clone();
+        let plan = ProcessPlan { working_dir: Some(directory), ..plan };
         let started = tasks::blocking(move || spawn(&*cluster.site, &host, &plan, &log, None));
         let process = started.await??;
         on_start(&process);

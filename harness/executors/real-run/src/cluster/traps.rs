@@ -23,7 +23,8 @@ pub(crate) fn change(cluster: &Arc<Cluster>, command: FaultCommand) -> Result<()
         FaultCommand::SetTrap { number, nodes, event, caller, nth } => {
             // The thread starts only now, so that a run does not depend on the traps in its future.
             if !cluster.traps.is_awaited.swap(true, Ordering::SeqCst) {
-                let (mut next, cluster) = (access.sprung_traps()?, Arc::downgrade(cluster));
+                let mut next = access.sprung_traps()?;
+                let cluster = Arc::downgrade(cluster);
                 std::thread::spawn(move || {
                     while let Some((sprung, cluster)) = next().ok().and_then(|one| Some((one, cluster.upgrade()?))) {
                         for (number, node) in

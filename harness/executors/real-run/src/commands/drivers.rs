@@ -35,8 +35,11 @@ impl Commands {
         if round == 0 {
             schedule.commands().for_each(|command| self.record(&self.planned(command)));
         }
-        let (mut running, end) = (JoinSet::new(), watch::Sender::new(None));
-        let (mut turn, mut turn_at, mut aimed_until) = (round as u64 * TURNS_PER_ROUND, Instant::now(), 0);
+        let mut running = JoinSet::new();
+        let end = watch::Sender::new(None);
+        let mut turn = round as u64 * TURNS_PER_ROUND;
+        let mut turn_at = Instant::now();
+        let mut aimed_until = 0;
         let is_available = |command| !self.available_nodes(command).is_empty();
         let mut held_at = self.time_of_held_requests();
         loop {
@@ -77,7 +80,8 @@ impl Commands {
                 schedule.start(turn - 1, is_available)
             };
             if let Some(command) = next {
-                let (commands, mut end) = (self.clone(), end.subscribe());
+                let commands = self.clone();
+                let mut end = end.subscribe();
                 running.spawn(tasks::boxed(async move {
                     let ended = async { end.wait_for(Option::is_some).await.ok().and_then(|status| *status) };
                     let record =

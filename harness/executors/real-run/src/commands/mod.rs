@@ -64,7 +64,8 @@ impl Commands {
         progress: Progress,
         seed: Seed,
     ) -> Result<Commands, RunError> {
-        let (cluster, seed) = (clients.cluster.clone(), seed.derive("commands"));
+        let cluster = clients.cluster.clone();
+        let seed = seed.derive("commands");
         let all = match &plan.source {
             CommandSource::Listed(listed) | CommandSource::Project { commands: listed, .. } => listed.clone(),
             CommandSource::Single(test) => vec![test.clone()],
@@ -226,7 +227,8 @@ impl Commands {
         interruption: impl Future<Output = CommandStatus>,
         on_start: &(dyn Fn(ProcessId) + Sync),
     ) -> CommandRecord {
-        let (TestCommand { name, kind, step, nodes }, cluster) = (&self.all[command], &self.cluster);
+        let TestCommand { name, kind, step, nodes } = &self.all[command];
+        let cluster = &self.cluster;
         let number = {
             let executions = &mut self.results.lock().executions;
             *executions += 1;
@@ -244,7 +246,8 @@ impl Commands {
         let host =
             if step.runs_on_client() { &cluster.client_hosts.names[session.client] } else { &cluster.node_names[node] };
         record.host = host.clone();
-        let (op, began) = (Op::on(Function::other(kind.name()), name.clone(), Value::Nil), Instant::now());
+        let op = Op::on(Function::other(kind.name()), name.clone(), Value::Nil);
+        let began = Instant::now();
         let invocation = session.invocation(op.clone(), &cluster.client_hosts.names, &cluster.node_names);
         record.started = cluster.recorder.record(EventKind::Invoke(invocation));
         let log = log_name(host, number);

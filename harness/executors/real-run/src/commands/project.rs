@@ -182,7 +182,8 @@ impl Commands {
     pub(crate) async fn test_step(&self, deployed: &Host) -> StepVerdict {
         let is_final_test = |command: &usize| self.is_project_test(*command) && self.all[*command].kind.is_final();
         let Some(tests) = (0..self.all.len()).find(is_final_test) else { return StepVerdict::Unknown };
-        let (name, began) = (format!("after-{deployed}.log"), Instant::now());
+        let name = format!("after-{deployed}.log");
+        let began = Instant::now();
         let mut limit = self.cluster.timeouts.scaled(self.cluster.timeouts.recovery);
         let mut streak = self.streak(tests);
         let mut backoff = Backoff::default();

@@ -102,9 +102,12 @@ mod tests {
     fn exactly_the_documented_kinds_overlap_and_no_command_starves() {
         let kinds =
             [CommandKind::First, Parallel, Parallel, Serial, Singleton, Singleton, Anytime, CommandKind::Finally];
-        let (mut overlaps, mut runs) = (BTreeSet::new(), BTreeSet::new());
+        let mut overlaps = BTreeSet::new();
+        let mut runs = BTreeSet::new();
         for seed in (0..100).map(Seed) {
-            let (mut schedule, mut running, mut started) = (Schedule::new(&kinds, 3, seed), Vec::new(), Vec::new());
+            let mut schedule = Schedule::new(&kinds, 3, seed);
+            let mut running = Vec::new();
+            let mut started = Vec::new();
             for turn in 0..100 {
                 if let Some(command) = schedule.start(turn, |_| true) {
                     overlaps

@@ -47,7 +47,8 @@ impl Commands {
     }
 
     async fn wait_for_hang(&self) -> CommandStatus {
-        let (deadline, mut earlier) = (Instant::now() + self.cluster.timeouts.scaled(self.plan.timeout), None);
+        let deadline = Instant::now() + self.cluster.timeouts.scaled(self.plan.timeout);
+        let mut earlier = None;
         while Instant::now() < deadline {
             sleep_until(deadline.min(Instant::now() + DEADLOCK_INTERVAL)).await;
             let cpu_time = self.cluster.test_process(0).and_then(|test| test.cpu_time_if_blocked());

@@ -78,7 +78,8 @@ pub(super) async fn discover(cluster: &Arc<Cluster>) -> Result<Vec<TestCommand>,
 
 /// Notes for the report that a program does not run, although the seed has not left it out.
 pub(super) fn record_skipped(cluster: &Cluster, node: usize, name: &str, reason: &str) {
-    let (node, text) = (cluster.node_names[node].clone(), format!("{name} did not run, because {reason}."));
+    let node = cluster.node_names[node].clone();
+    let text = format!("{name} did not run, because {reason}.");
     cluster.recorder.record(EventKind::Fact(Fact { node, what: SKIPPED_PROGRAM.into(), value: text.as_str().into() }));
 }
 

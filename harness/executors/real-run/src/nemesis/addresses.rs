@@ -33,7 +33,8 @@ impl Nemesis {
         let keeps_address = resolved.effect == Effect::Hosts(HostFault::Failover) && self.cluster.dns.is_none();
         state.moved.retain(|host, _| !resolved.hosts.contains(host));
         for host in resolved.hosts.iter().filter(|_| !keeps_address) {
-            let (cluster, node) = (self.cluster.clone(), self.node(host)?);
+            let cluster = self.cluster.clone();
+            let node = self.node(host)?;
             let moved = blocking(move || cluster.renumber(node)).await??;
             state.moved.insert(host.clone(), moved);
         }
@@ -51,7 +52,9 @@ impl Nemesis {
         if stage == Stage::End {
             for host in &active.resolved.hosts {
                 if let Some((old, new)) = state.moved.get(host).copied() {
-                    let (nemesis, witness, host) = (self.clone(), self.witness(host, state), host.clone());
+                    let nemesis = self.clone();
+                    let witness = self.witness(host, state);
+                    let host = host.clone();
                     findings.record(blocking(move || nemesis.verify_address(&host, &witness, old, new)).await??);
                 }
             }

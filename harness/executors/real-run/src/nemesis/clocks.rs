@@ -35,7 +35,8 @@ impl Nemesis {
         real: bool,
     ) -> Result<(), RunError> {
         for host in &resolved.hosts {
-            let (cluster, host) = (self.cluster.clone(), host.clone());
+            let cluster = self.cluster.clone();
+            let host = host.clone();
             // The node's lock keeps a restart from missing this fault or applying it twice.
             let skewing = move || {
                 cluster.with_process(&host, |process| {
@@ -64,7 +65,8 @@ impl Nemesis {
         (clocks, change): (Clocks, ClockChange),
     ) -> Result<(), RunError> {
         for host in &resolved.hosts {
-            let (cluster, name) = (self.cluster.clone(), host.clone());
+            let cluster = self.cluster.clone();
+            let name = host.clone();
             let healing = move || {
                 cluster.with_process(&name, |process| match (process, cluster.skews.remove(&name, clocks, change)) {
                     (Some(process), Some(skew)) => {
@@ -165,7 +167,8 @@ impl Nemesis {
             let earlier_ppm = clock_skew::ppm(&all[..all.len().saturating_sub(1)], *kind);
             problems.extend(before.and_then(|at| measurement.jump_problem(by, at.ahead_ns, at.at_ns, earlier_ppm)));
             if expects_reads && seen.reads(clock) == 0 {
-                let (clock, timeout_ms) = (kind.name(), self.cluster.timeouts.scaled(WATCH_TIMEOUT).as_millis());
+                let clock = kind.name();
+                let timeout_ms = self.cluster.timeouts.scaled(WATCH_TIMEOUT).as_millis();
                 problems.push(format!("no process of {host} read the {clock} clock within {timeout_ms} ms"));
             }
             measurement.metrics(&mut findings.metrics);
@@ -179,7 +182,8 @@ impl Nemesis {
 
     /// Checks that all processes of a host use its clock, and counts them where the backend can.
     async fn verify_clock_use(&self, host: &Host) -> Result<Option<usize>, RunError> {
-        let (cluster, host) = (self.cluster.clone(), host.clone());
+        let cluster = self.cluster.clone();
+        let host = host.clone();
         Ok(blocking(move || cluster.site.clocks()?.verify(&host)).await??)
     }
 
@@ -190,7 +194,9 @@ impl Nemesis {
         loop {
             let last = Instant::now() >= deadline;
             if let Some(process) = self.cluster.process_id(host) {
-                let (cluster, name, enough) = (self.cluster.clone(), host.clone(), enough.to_vec());
+                let cluster = self.cluster.clone();
+                let name = host.clone();
+                let enough = enough.to_vec();
                 let watch = move || {
                     cluster.site.clocks()?.watch(&name, process, cluster.timeouts.scaled(WATCH_TIMEOUT), &enough)
                 };
@@ -234,7 +240,8 @@ impl ClockMeasurement<'_> {
     /// Lists deviations in rate and strobe amplitude, and any offset of a clock that is not `skewed`.
     fn problems(&self, skewed: bool) -> Vec<String> {
         let clock = self.clock;
-        let ((min, max), ppm) = (self.seen.range(clock), self.seen.ppm(clock));
+        let (min, max) = self.seen.range(clock);
+        let ppm = self.seen.ppm(clock);
         let mut problems = Vec::new();
         if !skewed && !clock.is_monotonic() && (min, max) != (0, 0) {
             problems.push(format!("{} is {}, although no clock fault is active", self.name(), describe_offset(max)));
@@ -281,7 +288,8 @@ impl ClockMeasurement<'_> {
 
     fn description(&self, expects_reads: bool, processes: Option<usize>) -> String {
         let clock = self.clock;
-        let (ahead, ppm) = (self.seen.last.reading(clock).ahead_ns, self.seen.ppm(clock));
+        let ahead = self.seen.last.reading(clock).ahead_ns;
+        let ppm = self.seen.ppm(clock);
         let mut description = match self.strobe {
             Some(_) => {
                 let (min, max) = self.seen.range(clock);

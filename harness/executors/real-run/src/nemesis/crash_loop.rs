@@ -37,7 +37,8 @@ impl CrashLoop {
     pub(super) fn start(cluster: Arc<Cluster>, fault: u64, node: usize, others: &[CrashLoop]) -> CrashLoop {
         let turn = others.first().map(|other| other.shared.turn.clone()).unwrap_or_default();
         let shared = Arc::new(CrashLoopState { turn, ..CrashLoopState::default() });
-        let (state, (report, result)) = (shared.clone(), oneshot::channel());
+        let state = shared.clone();
+        let (report, result) = oneshot::channel();
         tasks::spawn(async move { drop(report.send(run(&cluster, fault, node, &state).await)) });
         CrashLoop { fault, shared, result }
     }
@@ -63,9 +64,11 @@ impl CrashLoop {
 /// Kills and restarts the node until the fault ends. Uses its own timer, because the nemesis is blocked while it
 /// verifies another fault.
 async fn run(cluster: &Arc<Cluster>, fault: u64, node: usize, shared: &CrashLoopState) -> Result<(), RunError> {
-    let (handle, mut stopping) = (&cluster.scheduler, shared.stopping.subscribe());
+    let handle = &cluster.scheduler;
+    let mut stopping = shared.stopping.subscribe();
     loop {
-        let (turn, victim) = (shared.turn.lock().await, cluster.clone());
+        let turn = shared.turn.lock().await;
+        let victim = cluster.clone();
         let killed = blocking(move || victim.kill_node(node)).await??;
         shared.kills.fetch_add(killed.into(), Ordering::Relaxed);
         // Does nothing while another fault holds the node down.

@@ -39,7 +39,8 @@ impl Nemesis {
         if kills(fault) {
             self.inject_process_fault(&active.resolved, HostFault::Kill, state, real).await?;
         }
-        let (number, mut findings) = (active.number, FaultFindings::default());
+        let number = active.number;
+        let mut findings = FaultFindings::default();
         let copies = state.data.copies.take(number);
         for host in &active.resolved.hosts {
             let outcome = match fault {
@@ -138,7 +139,8 @@ impl Nemesis {
             return self.change_data(host, operation).await;
         }
         let set_paused = |paused| {
-            let (cluster, host) = (self.cluster.clone(), host.clone());
+            let cluster = self.cluster.clone();
+            let host = host.clone();
             blocking(move || {
                 let process = cluster.process(&host);
                 // The process may exit at any time, for example in a crash loop.
@@ -157,7 +159,8 @@ impl Nemesis {
     }
 
     async fn change_data(&self, host: &Host, operation: DataOperation) -> Outcome<DataReport> {
-        let (cluster, host) = (self.cluster.clone(), host.clone());
+        let cluster = self.cluster.clone();
+        let host = host.clone();
         match blocking(move || cluster.site.change_data(&host, &cluster.data_path(&host), &operation)).await? {
             Err(error) if error.kind == ErrorKind::Lost => Err(error.into()),
             report => Ok(report.map_err(|error| error.to_string())),

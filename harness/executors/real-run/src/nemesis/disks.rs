@@ -80,7 +80,8 @@ impl DiskFaultState {
         disk: Arc<dyn Disk>,
         max_delay: Duration,
     ) -> impl FnOnce() -> Result<(), Error> + use<> {
-        let (mut conditions, mut rules) = (self.conditions(host), self.rules.get(host).cloned());
+        let mut conditions = self.conditions(host);
+        let mut rules = self.rules.get(host).cloned();
         conditions.slow = conditions.slow.min(max_delay);
         for rule in rules.iter_mut().flatten() {
             if let DiskEffect::Delay(by) = &mut rule.effect {
@@ -112,7 +113,8 @@ impl Nemesis {
         state: &mut super::FaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        let (number, resolved) = (active.number, &active.resolved);
+        let number = active.number;
+        let resolved = &active.resolved;
         for host in &resolved.hosts {
             let disk = self.disk(host)?;
             state.disks.before.insert((number, host.clone()), disk.counters());
@@ -125,7 +127,8 @@ impl Nemesis {
             HostFault::PowerLoss { torn, reorder, .. } => {
                 self.inject_process_fault(resolved, HostFault::Kill, state, real).await?;
                 for host in resolved.hosts.iter().filter(|_| real) {
-                    let (disk, seed) = (self.disk(host)?, self.seed_of("torn", number, host));
+                    let disk = self.disk(host)?;
+                    let seed = self.seed_of("torn", number, host);
                     let loss = self.on_site(move || disk.cut_power(PowerCut { torn, reorder, seed: seed.0 })).await??;
                     self.record_undone_changes(number, host, &loss);
                     state.disks.losses.insert((number, host.clone()), loss);
@@ -145,7 +148,8 @@ impl Nemesis {
                     if !real {
                         continue;
                     }
-                    let (disk, seed) = (self.disk(host)?, self.seed_of("flip", number, host));
+                    let disk = self.disk(host)?;
+                    let seed = self.seed_of("flip", number, host);
                     self.apply_faults(host, &state.disks).await?;
                     if disk_fault == DiskFault::BitFlip
                         && let Some(flip) = blocking(move || disk.flip(seed)).await??
@@ -183,7 +187,8 @@ impl Nemesis {
         fault: HostFault,
         state: &mut super::FaultState,
     ) -> Result<(), RunError> {
-        let (number, resolved) = (active.number, &active.resolved);
+        let number = active.number;
+        let resolved = &active.resolved;
         if let HostFault::PowerLoss { .. } = fault {
             for host in &resolved.hosts {
                 let disk = self.disk(host)?;

@@ -74,7 +74,8 @@ impl Nemesis {
         resolved: &ResolvedFault,
         fault: LinkFault,
     ) -> Result<(), RunError> {
-        let (nemesis, links) = (self.clone(), resolved.links.iter());
+        let nemesis = self.clone();
+        let links = resolved.links.iter();
         if flow_rule(fault, resolved.port).is_some() {
             let rules: Vec<_> = links.map(|link| (link.clone(), state.flow_rules(link))).collect();
             return self.on_site(move || Ok(nemesis.flows()?.set_flow_rules(&rules)?)).await?;
@@ -85,7 +86,8 @@ impl Nemesis {
 
     /// Reads the rules and counters of these links from the site.
     async fn read_links(self: &Arc<Self>, links: &BTreeSet<Link>) -> Result<Vec<(Rule, LinkCounters)>, RunError> {
-        let (nemesis, links) = (self.clone(), links.iter().cloned().collect::<Vec<_>>());
+        let nemesis = self.clone();
+        let links = links.iter().cloned().collect::<Vec<_>>();
         self.on_site(move || Ok(nemesis.links()?.look(&links)?)).await?
     }
 
@@ -129,7 +131,8 @@ impl Nemesis {
                 .zip(bursts.first().into_iter().flatten())
                 .filter(|(_, burst)| affected(burst))
                 .map(|((from, to), burst)| {
-                    let (arrived, sent) = (burst.arrived(), burst.sent);
+                    let arrived = burst.arrived();
+                    let sent = burst.sent;
                     format!("open link {from} -> {to}: {arrived} of {sent} datagrams arrived, {} duplicated, {} corrupted, {} reordered", burst.copies, burst.damaged, burst.overtaken)
                 })
                 .collect();
@@ -164,7 +167,8 @@ impl Nemesis {
         let verb = if fault == LinkFault::Cut { "dropped" } else { "affected" };
         match stage {
             Stage::Start => {
-                let (silent, arrived) = (probed.silent, probed.arrived);
+                let silent = probed.silent;
+                let arrived = probed.arrived;
                 let scope = resolved.port.map(|port| format!("port {port}: ")).unwrap_or_default();
                 findings.confirmed.push(format!("{scope}{silent} links blocked, {arrived} open"));
                 let counts = match fault {
@@ -314,7 +318,8 @@ impl Nemesis {
         let mut measured = ProbeSummary::default();
         let rules = Arc::new(state.rules(port));
         for longer in EXTRA_WAITS.map(|wait| self.cluster.timeouts.scaled(wait)) {
-            let (nemesis, rules) = (self.clone(), rules.clone());
+            let nemesis = self.clone();
+            let rules = rules.clone();
             measured = self.on_site(move || nemesis.probe_links(&rules, port, PROBE_TIMEOUT + longer)).await??;
             if measured.problems.is_empty() {
                 break;

@@ -52,7 +52,9 @@ pub(super) fn measure(
     state: &PreemptionState,
     stage: Stage,
 ) -> FaultFindings {
-    let (mut findings, hosts, code) = (FaultFindings::default(), active.resolved.hosts.join(", "), fault.place());
+    let mut findings = FaultFindings::default();
+    let hosts = active.resolved.hosts.join(", ");
+    let code = fault.place();
     let Some(counts) = state.get(&active.number).filter(|_| stage == Stage::End) else {
         findings.confirmed.push(format!("the preemption point is set on {hosts}"));
         return findings;

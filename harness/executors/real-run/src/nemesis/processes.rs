@@ -108,7 +108,8 @@ impl Nemesis {
         state: &mut super::FaultState,
         real: bool,
     ) -> Result<(), RunError> {
-        let (number, state) = (state.current, &mut state.processes);
+        let number = state.current;
+        let state = &mut state.processes;
         for host in &resolved.hosts {
             match fault {
                 HostFault::Slow(share) => self.slow(host, share, state, real).await?,
@@ -134,7 +135,8 @@ impl Nemesis {
                 }
                 HostFault::Stop => {
                     *state.paused.entry(host.clone()).or_default() += 1;
-                    let (cluster, host) = (self.cluster.clone(), host.clone());
+                    let cluster = self.cluster.clone();
+                    let host = host.clone();
                     if real {
                         blocking(move || cluster.set_paused(&host, true)).await??;
                     }
@@ -174,7 +176,8 @@ impl Nemesis {
         fault: HostFault,
         state: &mut super::FaultState,
     ) -> Result<(), RunError> {
-        let (number, state) = (state.current, &mut state.processes);
+        let number = state.current;
+        let state = &mut state.processes;
         if let Some((resource, spare)) = spare(fault) {
             return self.unlimit(number, &resolved.hosts, resource, spare, state).await;
         }
@@ -200,7 +203,8 @@ impl Nemesis {
                 HostFault::Stop => {
                     release(&mut state.paused, host);
                     if !state.paused.contains_key(host) {
-                        let (cluster, host) = (self.cluster.clone(), host.clone());
+                        let cluster = self.cluster.clone();
+                        let host = host.clone();
                         blocking(move || cluster.set_paused(&host, false)).await??;
                     }
                 }
@@ -280,7 +284,8 @@ impl Nemesis {
             return Ok(());
         }
         let slowness = slowed.shares.iter().min().map(|share| throttle::slowness(*share));
-        let (cluster, host) = (self.cluster.clone(), host.clone());
+        let cluster = self.cluster.clone();
+        let host = host.clone();
         blocking(move || cluster.set_slowness(&host, slowness)).await?
     }
 
@@ -315,7 +320,8 @@ impl Nemesis {
     ) -> Result<(), RunError> {
         let mut lifted = Vec::new();
         for host in hosts {
-            let (node, key) = (self.node(host)?, (host.clone(), resource));
+            let node = self.node(host)?;
+            let key = (host.clone(), resource);
             let Some(all) = state.limited.get_mut(&key) else { continue };
             let Some(at) = all.iter().position(|limited| limited.spare == spare) else { continue };
             lifted.push((host, node, all.swap_remove(at)));

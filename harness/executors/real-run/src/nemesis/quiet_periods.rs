@@ -36,7 +36,8 @@ struct Request {
 impl Request {
     /// Reads the line at `offset`, if it is complete, and moves past it.
     fn read(file: &Path, offset: &mut u64) -> Option<Request> {
-        let (mut file, mut line) = (File::open(file).ok()?, Vec::new());
+        let mut file = File::open(file).ok()?;
+        let mut line = Vec::new();
         file.seek(SeekFrom::Start(*offset)).ok()?;
         let length = BufReader::new(file.take(MAX_LINE_BYTES)).read_until(b'\n', &mut line).ok()? as u64;
         (line.ends_with(b"\n") || length == MAX_LINE_BYTES).then(|| *offset += length)?;

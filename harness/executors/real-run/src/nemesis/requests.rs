@@ -64,7 +64,8 @@ impl Nemesis {
         state: &RequestFaultState,
         stage: Stage,
     ) -> Result<FaultFindings, RunError> {
-        let (mut findings, hosts) = (FaultFindings::default(), active.resolved.hosts.join(", "));
+        let mut findings = FaultFindings::default();
+        let hosts = active.resolved.hosts.join(", ");
         for host in &active.resolved.hosts {
             if self.installed(host, fault)?.0 != state.effective(host, fault) {
                 findings.problems.push(format!("a different rule is active on {host}"));

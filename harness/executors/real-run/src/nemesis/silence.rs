@@ -55,7 +55,8 @@ impl Nemesis {
     ) -> Result<(), RunError> {
         let Some(isolation) = self.isolation(&active.resolved) else { return Ok(()) };
         if let Effect::Hosts(HostFault::PowerLoss { .. } | HostFault::Failover) = active.resolved.effect {
-            let (cluster, hosts) = (self.cluster.clone(), isolation.hosts.clone());
+            let cluster = self.cluster.clone();
+            let hosts = isolation.hosts.clone();
             let forget = move || hosts.iter().map(|host| cluster.site.forget_connections(host)).sum();
             state.forgotten_connections.insert(active.number, blocking(forget).await?);
         }

@@ -33,7 +33,8 @@ impl Nemesis {
     ) -> Result<(), RunError> {
         for host in &active.resolved.hosts {
             *state.stalls.active.entry(host.clone()).or_default() += 1;
-            let (process, choice) = (self.cluster.process(host), self.seed_of("stall", active.number, host).0);
+            let process = self.cluster.process(host);
+            let choice = self.seed_of("stall", active.number, host).0;
             let stall = move || match process {
                 Some(process) if real => process.stall_thread(choice).map(|()| process.id()).map_err(|e| e.to_string()),
                 Some(_) => Err("no thread was selected".into()),

@@ -30,7 +30,8 @@ impl Nemesis {
         for host in &resolved.hosts {
             if let Some(process) = self.cluster.process_id(host) {
                 // An earlier clock fault may have left the monotonic clock ahead.
-                let (cluster, name) = (self.cluster.clone(), host.clone());
+                let cluster = self.cluster.clone();
+                let name = host.clone();
                 let state = blocking(move || cluster.site.clocks().ok()?.read(&name, process).ok()).await?;
                 let lead_ns = state.map_or(0, |state| state.reading(Clock::Monotonic).ahead_ns.max(0));
                 faults.suspended.insert(host.clone(), (process, lead_ns));
@@ -61,8 +62,9 @@ impl Nemesis {
             } else {
                 release(&mut faults.suspended_machines, host);
             }
-            let (cluster, name, suspended) =
-                (self.cluster.clone(), host.clone(), faults.suspended_machines.contains_key(host));
+            let cluster = self.cluster.clone();
+            let name = host.clone();
+            let suspended = faults.suspended_machines.contains_key(host);
             let apply =
                 move || cluster.site.machines().map_or(Ok(()), |machines| machines.stand_still(&name, suspended));
             blocking(apply).await??;
@@ -95,7 +97,8 @@ impl Nemesis {
         let mut findings = self.measure_processes(active, HostFault::Stop, faults, stage).await;
         if stage == Stage::Start {
             for host in active.resolved.hosts.iter().filter(|host| faults.suspended_machines.contains_key(*host)) {
-                let (cluster, name) = (self.cluster.clone(), host.clone());
+                let cluster = self.cluster.clone();
+                let name = host.clone();
                 let query = move || cluster.site.machines().map(|machines| machines.stands_still(&name)).transpose();
                 match blocking(query).await.and_then(|suspended| Ok(suspended?)) {
                     Ok(Some(true)) => findings.confirmed.push(format!("the VM of {host} is suspended")),
@@ -114,7 +117,8 @@ impl Nemesis {
             let Some(process) = process.filter(|_| self.cluster.process_state(host) == ProcessState::Running) else {
                 continue;
             };
-            let (cluster, name) = (self.cluster.clone(), host.clone());
+            let cluster = self.cluster.clone();
+            let name = host.clone();
             let read = move || {
                 let state = cluster.site.clocks().map_err(Error::from)?.read(&name, process)?;
                 // The machine's own clocks may be behind too.

@@ -17,7 +17,8 @@ pub(crate) async fn run(
     is_current: bool,
     origin: Instant,
 ) {
-    let (cluster, working) = (&clients.cluster, std::mem::take(&mut *clients.working.lock()));
+    let cluster = &clients.cluster;
+    let working = std::mem::take(&mut *clients.working.lock());
     cluster.is_closing.store(true, Ordering::SeqCst);
     let mut test = ClosingTest::new(working, is_current, config, &mut clients.sessions(), origin.elapsed());
     loop {

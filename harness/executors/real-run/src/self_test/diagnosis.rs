@@ -86,7 +86,8 @@ pub(super) fn describe(clients: &Clients, why: &str, transcript: &[Completion]) 
         // Without the log, the message only lacks the requests.
         _ = log.and_then(|log| log.take(MAX_LOG_BYTES).read_to_end(&mut logs));
     }
-    let (logs, mut text) = (String::from_utf8_lossy(&logs), why.to_owned());
+    let logs = String::from_utf8_lossy(&logs);
+    let mut text = why.to_owned();
     for (index, Completion { op, outcome, result, error, .. }) in transcript.iter().enumerate() {
         let reply = match (outcome, error) {
             (Outcome::Ok, _) if !op.is_write_only() => format!("ok {result}"),

@@ -70,7 +70,9 @@ impl<'a> Trial<'a> {
 
     /// Performs the next update and reads it back. Returns false if that was inconclusive.
     async fn update(&mut self) -> Result<bool, RunError> {
-        let (began, object, nodes) = (Instant::now(), self.test.object, self.clients.cluster.members.serving_nodes);
+        let began = Instant::now();
+        let object = self.test.object;
+        let nodes = self.clients.cluster.members.serving_nodes;
         let mut failures: Vec<Completion> = Vec::new();
         for _ in 0..MAX_OPERATIONS {
             let Some(op) = self.next() else { break };
@@ -104,8 +106,11 @@ impl<'a> Trial<'a> {
     }
 
     async fn read_back(&mut self, before: Option<Completion>, update: Completion, read: Op) -> Result<bool, RunError> {
-        let (test, name, updates) = (self.test, update.op.name(), self.acknowledged.clone());
-        let (object, earlier) = (test.object, before.as_ref().map_or(&update.result, |before| &before.result));
+        let test = self.test;
+        let name = update.op.name();
+        let updates = self.acknowledged.clone();
+        let object = test.object;
+        let earlier = before.as_ref().map_or(&update.result, |before| &before.result);
         let sent = self.sent.clone();
         let stranger = |last: &Completion| {
             let mut listed = object.listed(&last.result).iter();
@@ -189,8 +194,11 @@ impl<'a> Trial<'a> {
 
     /// Performs an operation of the generator. It completes even if a fault interrupts the test.
     async fn perform(&mut self, op: Op) -> Completion {
-        let (clients, generator) = (self.clients.clone(), self.generator.clone());
-        let (mut session, slot, time) = (self.session, self.slot(), self.time);
+        let clients = self.clients.clone();
+        let generator = self.generator.clone();
+        let mut session = self.session;
+        let slot = self.slot();
+        let time = self.time;
         let task = tokio::spawn(async move {
             let completion = clients.perform(&mut session, op).await;
             clients.working.lock().record(slot.index, &session, &completion);

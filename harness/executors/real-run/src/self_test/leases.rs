@@ -15,7 +15,8 @@ const FIRST_LEASE_ID: u64 = 1 << 30;
 
 /// A held lock must be refused to a second process.
 pub(super) async fn lock(pass: &mut Pass<'_>, lease: Duration, is_fenced: bool) -> Result<(), PassFailure> {
-    let (began, request) = (Instant::now(), Value::record([("lease-ms", (lease.as_millis() as u64).into())]));
+    let began = Instant::now();
+    let request = Value::record([("lease-ms", (lease.as_millis() as u64).into())]);
     let result = pass.require("acquire", request.clone()).await?;
     if is_fenced && result == Value::Bool(true) {
         return Err(PassFailure::Wrong("`acquire` returned no fencing token; set `workload.fencing: false`".into()));
@@ -47,7 +48,8 @@ fn token_of(result: Value, process: Process) -> Value {
 
 /// The key of a lease must exist after the grant, and after a renewal.
 pub(super) async fn lease(pass: &mut Pass<'_>, lease: Duration, attaches: bool) -> Result<(), PassFailure> {
-    let (began, millis) = (Instant::now(), lease.as_millis() as u64);
+    let began = Instant::now();
+    let millis = lease.as_millis() as u64;
     let fields =
         [("id", FIRST_LEASE_ID + pass.attempt as u64), ("lease-ms", millis), ("lease-s", millis.div_ceil(1_000))];
     let request = Value::record(fields.map(|(name, number)| (name, number.into())));

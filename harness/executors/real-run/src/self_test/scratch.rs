@@ -91,7 +91,8 @@ impl Pass<'_> {
 
     /// Reads the key until it holds `value`. Only the last read stays in the transcript.
     pub(super) async fn expect(&mut self, value: impl Into<Value>, after: &str) -> Result<(), PassFailure> {
-        let (value, deadline) = (value.into(), Instant::now() + self.clients.cluster.timeouts.scaled(MAX_STALENESS));
+        let value = value.into();
+        let deadline = Instant::now() + self.clients.cluster.timeouts.scaled(MAX_STALENESS);
         loop {
             let read = self.perform(Function::Read, Value::Nil).await;
             if read.outcome == Outcome::Ok && read.result == value {

@@ -46,7 +46,8 @@ impl Loader<'_> {
             outer.insert(key.clone(), Binding::of(variable, node.location.variables()));
         }
         outer.extend(variables.clone());
-        let (mut values, mut unread) = (Variables::new(), Vec::new());
+        let mut values = Variables::new();
+        let mut unread = Vec::new();
         for file in Field::new(&files, &format!("services.{name}.env_file")).list()? {
             file.allow(&["path", "required", "format"])?;
             let path = file.at("path").text()?;

@@ -267,7 +267,8 @@ impl<'a> Loader<'a> {
         let Some(extends) = service.remove("extends").filter(|extends| !extends.is_null()) else { return Ok(service) };
         let extends = Field::new(&extends, &format!("services.{name}.extends"));
         extends.allow(&["service", "file"])?;
-        let (file, base_name) = (extends.at("file").optional_text()?, extends.at("service").text()?);
+        let file = extends.at("file").optional_text()?;
+        let base_name = extends.at("service").text()?;
         let link = (file.clone().or_else(|| chain.last()?.0.clone()), base_name.clone());
         if chain.contains(&link) {
             return Err(extends.error(format!("the service `{base_name}` extends itself")));

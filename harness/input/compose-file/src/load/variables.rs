@@ -78,7 +78,8 @@ impl Interpolator {
 
     /// The variables that were substituted since the last call, each once.
     fn take_used(&self) -> Vec<Rc<Variable>> {
-        let (mut used, mut seen) = (self.used.take(), BTreeSet::new());
+        let mut used = self.used.take();
+        let mut seen = BTreeSet::new();
         used.retain(|variable| seen.insert(Rc::as_ptr(variable)));
         used
     }
@@ -94,7 +95,8 @@ impl Interpolator {
         if depth > MAX_NESTING {
             return Err(format!("variables are nested more than {MAX_NESTING} levels deep"));
         }
-        let (mut expanded, mut rest) = (String::new(), text);
+        let mut expanded = String::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
             expanded += before;
             let (expression, after) = match after.strip_prefix('{') {
@@ -159,7 +161,9 @@ impl Interpolator {
         let line_end = if text.trim_end().contains('\n') { "\r\n" } else { "\r" };
         let text = text.trim_start_matches('\u{feff}').replace(line_end, "\n");
         let mut rest = text.trim_start();
-        let (file, mut number, mut counted) = (Rc::<str>::from(name), 1, 0);
+        let file = Rc::<str>::from(name);
+        let mut number = 1;
+        let mut counted = 0;
         while !rest.is_empty() {
             let start = text.len() - rest.len();
             number += text[counted..start].matches('\n').count();
@@ -223,7 +227,8 @@ mod tests {
 
     #[test]
     fn every_form_of_interpolation() {
-        let (set, interpolator) = (variables(&[("A", "a"), ("EMPTY", "")]), Interpolator::default());
+        let set = variables(&[("A", "a"), ("EMPTY", "")]);
+        let interpolator = Interpolator::default();
         let expand = |text: &str| interpolator.expand(text, &|name| set.get(name), 0);
         for (text, expected) in [
             ("$A-${A}b $$A $$$A", "a-ab $A $a"),
@@ -245,7 +250,8 @@ mod tests {
     fn environment_files() {
         let text = "\u{feff}# note\r\nexport A = one # note\r\nB=x#y\nC=\"$A\\t\\\"\\$A\" # note\nD='$A\\t\\''\n\n\
                     E=\"two\nlines\"\nF: $OUTER\nG=\nOUTER\nUNSET\n";
-        let (outer, mut read) = (variables(&[("OUTER", "o")]), Variables::new());
+        let outer = variables(&[("OUTER", "o")]);
+        let mut read = Variables::new();
         let interpolator = Interpolator::default();
         interpolator.env_file(".env", text, false, &outer, &mut read).unwrap();
         let expected = [("A", "one"), ("B", "x#y"), ("C", "one\t\"$A"), ("D", "$A\\t'"), ("E", "two\nlines")];

@@ -31,7 +31,8 @@ pub(super) fn read(text: &mut dyn Read) -> Option<PackedParts> {
     let (events, positions) = run.other_events();
     let nemesis = events.iter().zip(positions).filter_map(|(event, position)| {
         let EventKind::Fault(fault) = &event.kind else { return None };
-        let ((process, function, value), time_ns) = (fault_entry(fault), i64::try_from(event.time.0).ok());
+        let (process, function, value) = fault_entry(fault);
+        let time_ns = i64::try_from(event.time.0).ok();
         let at = Moment { index: (*position).into(), time_ns, line: *position as usize + 1 };
         Some(NemesisEntry { process, function, value, at })
     });
@@ -52,7 +53,8 @@ pub(super) fn read(text: &mut dyn Read) -> Option<PackedParts> {
 /// The first operation of each kind, in a history of registers with scalar values. Any other history needs all of its
 /// operations to infer its model.
 fn examples(run: &PackedRun) -> Option<Vec<Operation>> {
-    let (mut seen, mut examples) = ([false; KINDS], Vec::new());
+    let mut seen = [false; KINDS];
+    let mut examples = Vec::new();
     for at in 0..run.operation_count() {
         if !std::mem::replace(&mut seen[kind(run.operation(at))?], true) {
             examples.push(run.operation(at).cloned());

@@ -59,7 +59,8 @@ fn generate(seed: u64) -> String {
         };
         text += &format!("{{\"time\":{step},\"type\":{fields}}}\n");
     }
-    let (at, (part, replacement)) = (draw(4, 0, text.len()), ODD[draw(5, 0, ODD.len())]);
+    let at = draw(4, 0, text.len());
+    let (part, replacement) = ODD[draw(5, 0, ODD.len())];
     match draw(6, 0, 6) {
         0 => text.truncate(at),
         1 => text.truncate(text.len() - 1),

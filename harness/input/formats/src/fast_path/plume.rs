@@ -47,7 +47,9 @@ impl LineScanner for PlumeScanner {
         }
         let writes = scanner.eat(b"w(");
         (writes || scanner.eat(b"r(")).then_some(())?;
-        let (key, value, session) = (field(scanner)? + 1, field(scanner)? + 1, field(scanner)?);
+        let key = field(scanner)? + 1;
+        let value = field(scanner)? + 1;
+        let session = field(scanner)?;
         let id = match () {
             () if scanner.eat(b"-1") => ABORTED,
             () if scanner.eat(b"?") => INDETERMINATE,
@@ -126,7 +128,8 @@ impl Plume {
     fn start_run(&mut self, line: &Line, invoked: u32) -> Outcome {
         let session = self.sessions.number(line.session) as usize;
         self.ascending.resize(self.sessions.len(), Vec::new());
-        let (ids, new) = (&mut self.ascending[session], self.history.transactions.len() as u32);
+        let ids = &mut self.ascending[session];
+        let new = self.history.transactions.len() as u32;
         let (transaction, outcome) = match line.id {
             ABORTED => (new, Outcome::Fail),
             INDETERMINATE => (*self.unordered.entry((line.session, line.id)).or_insert(new), Outcome::Info),
@@ -139,7 +142,8 @@ impl Plume {
                 Err(_) => (*self.unordered.entry((line.session, id)).or_insert(new), Outcome::Ok),
             },
         };
-        let (process, first) = (line.session, self.history.steps.len() as u32);
+        let process = line.session;
+        let first = self.history.steps.len() as u32;
         if transaction == new {
             self.history.transactions.push(Transaction { process, first, invoked, completed: OPEN, outcome });
         }
@@ -169,7 +173,8 @@ impl Plume {
     fn resolve_zeros(&mut self) -> Option<ImportNote> {
         let mut is_written = vec![false; self.keys.len()];
         self.written_zero.iter().for_each(|key| is_written[*key as usize] = true);
-        let (mut count, mut first) = (0, None);
+        let mut count = 0;
+        let mut first = None;
         for (at, step) in (0..).zip(&mut self.history.steps) {
             if step.what == StepAction::Read(ZERO) && !is_written[step.key as usize] {
                 step.what = StepAction::Read(NIL);
@@ -177,7 +182,8 @@ impl Plume {
                 first = first.or(Some(at));
             }
         }
-        let (first, transactions): (u32, _) = (first?, &self.history.transactions);
+        let first: u32 = first?;
+        let transactions = &self.history.transactions;
         let reader = transactions[transactions.partition_point(|transaction| transaction.first <= first) - 1];
         Some(ImportNote { what: sessions::INITIAL_READS.into(), count, line: reader.invoked as usize + 1 })
     }
@@ -192,7 +198,8 @@ impl Plume {
         let transactions = &self.history.transactions;
         sample.entries = transactions.len() as u64;
         let ended = |outcome| transactions.iter().filter(|transaction| transaction.outcome == outcome).count();
-        let (ok, failed) = (ended(Outcome::Ok), ended(Outcome::Fail));
+        let ok = ended(Outcome::Ok);
+        let failed = ended(Outcome::Fail);
         let counts = Counts::new(transactions.len(), ok, failed, self.sessions.len(), 0);
         self.history.keys = self.keys.into_values();
         Some(PackedParts::transactions(self.history, sample, counts, entries))

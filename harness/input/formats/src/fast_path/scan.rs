@@ -389,7 +389,13 @@ impl<'t> Scanner<'t> {
         if !self.json {
             self.eat(b"#jepsen.history.Op");
         }
-        let (kind, function, process, key, payload, time, index) = (None, None, None, None, None, None, None);
+        let kind = None;
+        let function = None;
+        let process = None;
+        let key = None;
+        let payload = None;
+        let time = None;
+        let index = None;
         let mut fields = Fields { kind, function, process, key, payload, time, index, error: None };
         for (at, lead) in layout.0.iter_mut().enumerate() {
             match self.field(at == 0, lead)? {

@@ -65,7 +65,8 @@ fn text(steps: &[Step], Style { format, queue, keyed, timed }: Style) -> String 
         let error = (kind != "invoke" && matches!(step.5, 9 | 12)).then_some("refused");
         let field =
             |before: &str, value: Option<String>| value.map_or(String::new(), |value| before.to_string() + &value);
-        let (time, name) = (time.map(|time| time.to_string()), error.map(String::from));
+        let time = time.map(|time| time.to_string());
+        let name = error.map(String::from);
         let columns = format!("{process}\t:{kind}\t:{f}\t{value}{}", field("\t:", name.clone()));
         match format {
             Format::Json => writeln!(
@@ -112,9 +113,11 @@ fn transactions(requests: &[TransactionSpec], json: bool, lists: bool) -> String
             Some((_, _, 8)) => ("info", nil.to_string()),
             Some((requests, ..)) => ("info", requests),
             None => {
-                let (mut requests, mut done) = (Vec::new(), Vec::new());
+                let mut requests = Vec::new();
+                let mut done = Vec::new();
                 for (at, (writes, key)) in steps.iter().enumerate() {
-                    let (held, value) = (&mut held[usize::from(*key)], index * 4 + at);
+                    let held = &mut held[usize::from(*key)];
+                    let value = index * 4 + at;
                     if *writes {
                         held.push(value);
                         let step = verb(if lists { "append" } else { "w" });
@@ -366,7 +369,8 @@ fn sample(format: Format, length: usize) -> String {
 
 #[test]
 fn common_irregularities_stay_on_the_fast_path() {
-    let (edn, log) = (sample(Format::Edn, 100), sample(Format::JepsenLog, 100));
+    let edn = sample(Format::Edn, 100);
+    let log = sample(Format::JepsenLog, 100);
     for text in [
         edn.trim_end().to_string(),
         edn.replace('\n', "\r\n \r\n"),
@@ -393,7 +397,8 @@ fn short_cut_and_oversized_texts_go_to_the_general_reader() {
 
 #[test]
 fn the_operations_on_a_key_are_those_of_the_whole_history() {
-    let (text, options) = (sample(Format::Edn, 8000), Options::default());
+    let text = sample(Format::Edn, 8000);
+    let options = Options::default();
     let packed = crate::compact::read(text.as_bytes(), None, &options).unwrap();
     let part = packed.select(packed.table().unwrap().on_keys(&[2]));
     let whole = read(text.as_bytes(), &options).unwrap().operations.into_iter().enumerate();

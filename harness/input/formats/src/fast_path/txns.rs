@@ -148,7 +148,9 @@ impl LineScanner for TransactionScanner {
 
     #[inline]
     fn line(&mut self, scanner: &mut Scanner<'_>, layout: &mut Layout, entries: &mut Entries) -> Option<Scanned<Line>> {
-        let (start, steps, elements) = (scanner.rest, self.steps.len(), self.elements.len());
+        let start = scanner.rest;
+        let steps = self.steps.len();
+        let elements = self.elements.len();
         if let Some(fields) = scanner.scan_fields(layout, &[(b"txn", ())], |scanner| self.value(scanner))
             && let Fields {
                 kind: Some(kind),
@@ -236,7 +238,8 @@ impl Transactions {
             };
             self.history.steps.push(Step { key, what: action });
         }
-        let (completed, outcome) = (OPEN, Outcome::Info);
+        let completed = OPEN;
+        let outcome = Outcome::Info;
         self.history.transactions.push(Transaction { process, first, invoked, completed, outcome });
         Some(())
     }

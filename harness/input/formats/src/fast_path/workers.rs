@@ -37,7 +37,9 @@ pub(super) struct BlockReader<'r> {
 
 impl<'r> BlockReader<'r> {
     pub(super) fn new(text: Box<dyn Read + 'r>, size: usize, options: &Options, keep: bool) -> BlockReader<'r> {
-        let (kept, rest, left) = (Vec::new(), Vec::new(), options.max_bytes);
+        let kept = Vec::new();
+        let rest = Vec::new();
+        let left = options.max_bytes;
         let ignores_times = options.order == crate::Order::Text;
         BlockReader { text, size, kept, keep, is_spent: false, rest, left, error: None, ignores_times }
     }

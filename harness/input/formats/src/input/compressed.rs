@@ -190,7 +190,8 @@ impl<R: BufRead> Read for ZstdFrames<R> {
                 continue;
             }
             self.in_frame = false;
-            let (stored, found) = (self.decoder.get_checksum_from_data(), self.decoder.get_calculated_checksum());
+            let stored = self.decoder.get_checksum_from_data();
+            let found = self.decoder.get_calculated_checksum();
             if stored.is_some() && stored != found {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "zstd checksum mismatch"));
             }

@@ -142,7 +142,8 @@ fn dictionary_size(header: &[u8]) -> io::Result<u32> {
     if !has_crc32(header) {
         return Err(damaged("bad block header"));
     }
-    let (flags, mut fields) = (header[1], &header[2..]);
+    let flags = header[1];
+    let mut fields = &header[2..];
     // The optional compressed and uncompressed sizes.
     for _ in 0..(flags >> 6).count_ones() {
         varint(&mut fields)?;
@@ -196,7 +197,8 @@ fn crc64(crc: u64, data: &[u8]) -> u64 {
         let mut table = [0; 256];
         let mut byte = 0;
         while byte < 256 {
-            let (mut crc, mut bit) = (byte as u64, 0);
+            let mut crc = byte as u64;
+            let mut bit = 0;
             while bit < 8 {
                 crc = (crc >> 1) ^ ((crc & 1) * 0xc96c_5795_d787_0f42);
                 bit += 1;

@@ -154,8 +154,9 @@ pub(super) fn reconcile(operation: &mut Operation, returned: Value) -> Result<Re
             return Ok(Reconciliation::OutcomeUnchanged);
         }
         _ => {
-            let (f, argument, returned) =
-                (operation.op.f.name(), quote(&argument.to_string()), quote(&returned.to_string()));
+            let f = operation.op.f.name();
+            let argument = quote(&argument.to_string());
+            let returned = quote(&returned.to_string());
             return Err(format!(
                 "this {f} completes with {returned}, but was invoked with {argument} (line {}); expected the same \
                  value, nil, true or false",

@@ -245,7 +245,8 @@ impl Pairing {
         let (number, party) = self.named_processes.get_or_insert(name);
         if !party.is_client && (entry.process.is_nemesis() || entry.kind == EntryType::Complete(Outcome::Info)) {
             party.first_info_line.get_or_insert(at.line);
-            let (process, function) = (name.clone(), entry.function.name().into());
+            let process = name.clone();
+            let function = entry.function.name().into();
             self.nemesis.push(NemesisEntry { process, function, value: entry.value.clone(), at: moment });
             return Ok(None);
         }
@@ -382,7 +383,8 @@ impl Pairing {
     #[inline]
     fn invoke(&mut self, process: u64, entry: Entry, moment: Moment, at: TextPosition) -> Result<(), ReadError> {
         if let Some(earlier) = self.open.insert(process, self.operations.len()) {
-            let (process, line) = (self.named_processes.display_name(process), self.operations[earlier].invoked.line);
+            let process = self.named_processes.display_name(process);
+            let line = self.operations[earlier].invoked.line;
             return Err(at.error(format!(
                 "process {process} invokes an operation while its previous one (line {line}) is in progress"
             )));
@@ -424,7 +426,9 @@ impl Pairing {
         // Imported histories may record a crash under a different function name.
         let crashed = outcome == Outcome::Info && operation.op.f != entry.function && entry.argument.is_none();
         if operation.op.f != entry.function && !crashed {
-            let (process, completed, invoked) = (process(), quote(entry.function.name()), quote(operation.op.f.name()));
+            let process = process();
+            let completed = quote(entry.function.name());
+            let invoked = quote(operation.op.f.name());
             return Err(
                 at.error(format!("process {process} completes {completed} but had invoked {invoked} (line {line})"))
             );
@@ -463,7 +467,8 @@ impl Pairing {
             && operation.op.f == Function::Txn
             && completion::steps_differ(&operation.op.value, &entry.value)
         {
-            let (returned, argument) = (quote(&entry.value.to_string()), quote(&operation.op.value.to_string()));
+            let returned = quote(&entry.value.to_string());
+            let argument = quote(&operation.op.value.to_string());
             return Err(at.error(format!(
                 "this transaction completes with {returned}, but was invoked with {argument} (line {line}): only the \
                  results of reads may differ"

@@ -17,7 +17,9 @@ impl Pairing {
     pub(crate) fn record(&mut self, record: Record, at: TextPosition) -> Result<(), ReadError> {
         let is_nil_read =
             record.outcome == Outcome::Ok && takes_no_argument(&record.function) && record.result.is_nil();
-        let (function, value, has_key) = (&record.function, &record.value, record.key.is_some());
+        let function = &record.function;
+        let value = &record.value;
+        let has_key = record.key.is_some();
         let is_answered_read = takes_no_argument(function) && !is_zero(&record.result);
         let row = Row {
             function,

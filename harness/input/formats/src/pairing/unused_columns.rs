@@ -213,7 +213,8 @@ impl Column {
         ];
         let letters = normalized(&self.name);
         let (field, is_lacking, _) = hints.into_iter().find(|(.., parts)| parts.iter().any(|p| letters.contains(p)))?;
-        let (name, accept) = (quote(&self.name), map_flag(field.name(), &self.name));
+        let name = quote(&self.name);
+        let accept = map_flag(field.name(), &self.name);
         (is_lacking && !options.columns.decides(field)).then(|| {
             let field = field.name();
             let message = format!(
@@ -231,7 +232,8 @@ impl Column {
         is_records: bool,
         options: &Options,
     ) -> Option<(String, Option<&'static str>)> {
-        let (name, ignore) = (quote(&self.name), map_flag("ignore", &self.name));
+        let name = quote(&self.name);
+        let ignore = map_flag("ignore", &self.name);
         let (reason, field) = self.suspicion(operations, is_records, options)?;
         let field = field.filter(|_| is_records);
         let remedy = match field {

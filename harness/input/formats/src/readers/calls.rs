@@ -112,7 +112,8 @@ fn entry(
             },
             None => call.split_once(' ').unwrap_or((call, "")),
         };
-        let (function, argument) = (method_of(method.trim(), object), values(arguments));
+        let function = method_of(method.trim(), object);
+        let argument = values(arguments);
         // Some tools record a read's result in its call.
         let is_nullary = takes_no_argument(&function);
         let (value, early_result) = if is_nullary { (Value::Nil, argument) } else { (argument, Value::Nil) };

@@ -102,7 +102,8 @@ fn entry(event: &Event) -> Result<Option<Entry>, String> {
         }
         EventKind::Fault(fault) => {
             let (process, function, value) = fault_entry(fault);
-            let (kind, function) = (EntryType::Complete(Outcome::Info), Function::Other(function));
+            let kind = EntryType::Complete(Outcome::Info);
+            let function = Function::Other(function);
             Some(make_entry(kind, ProcessLabel::Named(process), function, None, value))
         }
         EventKind::Header(header) if header.version > Header::VERSION => {

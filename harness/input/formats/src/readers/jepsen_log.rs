@@ -44,7 +44,8 @@ pub(crate) fn read<R: Read>(
             }
             continue;
         };
-        let (at, end) = (start + from, start + line.len());
+        let at = start + from;
+        let end = start + line.len();
         let text = &source.window()[..end];
         let mut parser = Parser::new(text, at);
         let is_map = text[at..].starts_with(['{', '#']);

@@ -297,7 +297,8 @@ fn vector(parser: &mut Parser<'_>, syntax: Syntax) -> Result<Entry, SyntaxError>
 fn record(parser: &mut Parser<'_>, columns: &ColumnMap) -> Result<Record, SyntaxError> {
     let start = parser.at();
     parser.advance();
-    let (mut fields, mut unused) = (Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut unused = Vec::new();
     parser.json_fields(start, |parser, name, _| {
         let value_offset = parser.at();
         let field = columns.field(Some(name), usize::MAX - 1);

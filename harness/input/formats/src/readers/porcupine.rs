@@ -51,7 +51,8 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<b
         }
     }
     let [operation, key, value, second] = [operation, key, value, second].map(|slot| slot.map(|(_, inner)| inner));
-    let (operation, mut value) = (operation.unwrap_or_default(), value.unwrap_or_default());
+    let operation = operation.unwrap_or_default();
+    let mut value = value.unwrap_or_default();
     let unnamed =
         || SyntaxError::new(spot, format!("unknown operation code {operation}; use a name such as \"get\" or \"put\""));
     let is_cas_register = second.is_some();
@@ -73,7 +74,8 @@ pub(super) fn flatten(fields: &mut Fields, unused: &mut Vec<Unused>) -> Result<b
         Some(other) if !is_zero(&other) => skip("Input", "Arg2", other),
         _ => {}
     }
-    let (mut result, mut is_missing) = (Value::Nil, false);
+    let mut result = Value::Nil;
+    let mut is_missing = false;
     if !matches!(output, Value::Map(_)) {
         result = output.clone();
     }

@@ -48,7 +48,10 @@ fn plume(line: &str) -> Option<Line<'_>> {
     let (writes, rest) = kind(line)?;
     let mut parts = rest.trim_start().strip_prefix('(')?.strip_suffix(')')?.split(',').map(str::trim);
     let mut next = || parts.next();
-    let (key, value, session, transaction) = (next()?, next()?, next()?, next()?);
+    let key = next()?;
+    let value = next()?;
+    let session = next()?;
+    let transaction = next()?;
     let step = Step { writes, key: word(key)?, value: word(value)? };
     let known = transaction == "?" || word(transaction).is_some();
     (known && next().is_none()).then_some(Line { step, session: session.parse().ok()?, transaction })
@@ -57,7 +60,8 @@ fn plume(line: &str) -> Option<Line<'_>> {
 fn step(line: &str) -> Option<Step> {
     let (writes, rest) = kind(line)?;
     let mut words = rest.starts_with(char::is_whitespace).then(|| rest.split_whitespace())?;
-    let (key, value) = (word(words.next()?)?, word(words.next()?)?);
+    let key = word(words.next()?)?;
+    let value = word(words.next()?)?;
     words.next().is_none().then_some(Step { writes, key, value })
 }
 
@@ -87,7 +91,8 @@ pub(crate) fn read<R: Read>(source: &mut Source<R>, format: Format) -> Result<Im
     let mut transactions: Vec<Transaction> = Vec::new();
     // Maps a session and transaction ID to the transaction's index.
     let mut named: HashMap<(u64, i128), usize> = HashMap::new();
-    let (mut session, mut open) = (0, false);
+    let mut session = 0;
+    let mut open = false;
     while let Some((start, end)) = source.line()? {
         let line = source.window()[start..end].trim();
         if line.is_empty() || line.starts_with('#') {

@@ -140,11 +140,16 @@ impl Bytes<'_> {
                     open = None;
                 }
                 (b'W', Some(_)) => {
-                    let (write, key, _) = (self.i64_be()?, self.i64_be()?, self.i64_be()?);
+                    let write = self.i64_be()?;
+                    let key = self.i64_be()?;
+                    let _ = self.i64_be()?;
                     steps.push(('w', key, write));
                 }
                 (b'R', Some(_)) => {
-                    let (_, write, key, _) = (self.i64_be()?, self.i64_be()?, self.i64_be()?, self.i64_be()?);
+                    let _ = self.i64_be()?;
+                    let write = self.i64_be()?;
+                    let key = self.i64_be()?;
+                    let _ = self.i64_be()?;
                     steps.push(('r', key, if INITIAL.contains(&write) { 0 } else { write }));
                 }
                 (other, _) => return Err(format!("{:?} is unexpected here", char::from(other))),

@@ -112,7 +112,8 @@ impl<'b> Fressian<'b> {
             0xc0 => map(self.value()?)?,
             0xc1 => set(self.value()?)?,
             0xc9 | 0xca => {
-                let (space, name) = (self.value()?, self.value()?);
+                let space = self.value()?;
+                let name = self.value()?;
                 let name = match (space.as_text(), name.as_text()) {
                     (Some(space), Some(name)) => format!("{space}/{name}").into(),
                     (None, Some(name)) => name.clone(),
@@ -125,7 +126,8 @@ impl<'b> Fressian<'b> {
             0xc4 | 0xc5 => self.value()?,
             0xc6 => big_integer(&self.value()?)?,
             0xc7 => {
-                let (digits, scale) = (big_integer(&self.value()?)?, self.value()?);
+                let digits = big_integer(&self.value()?)?;
+                let scale = self.value()?;
                 let exponent = scale.as_int().and_then(i64::checked_neg).ok_or("a decimal has no scale")?;
                 Value::Number(format!("{digits}e{exponent}M").into())
             }

@@ -133,7 +133,8 @@ fn conventions(history: &Imported, written: Conventions, matters: bool, losses: 
         return;
     }
     for operation in &history.operations {
-        let (before, after) = (operation.effect(history.conventions), operation.effect(written));
+        let before = operation.effect(history.conventions);
+        let after = operation.effect(written);
         match (before, after) {
             (KnownEffect::Happened(Value::Nil), KnownEffect::Nothing) => {
                 losses.add(
@@ -234,8 +235,11 @@ fn row<'h>(history: &Imported, entry: &Entry<'h>, tuples: bool) -> Row<'h> {
         };
         let number = || i64::try_from(operation.process.0).map_or(Value::Nil, Value::Int);
         let process = history.account.name(operation.process).cloned().unwrap_or_else(number);
-        let (function, committed) = (operation.op.f.name(), operation.committed.filter(|_| kind == "ok"));
-        let (time_ns, is_final, line) = (at.time_ns, history.is_final(at), at.line);
+        let function = operation.op.f.name();
+        let committed = operation.committed.filter(|_| kind == "ok");
+        let time_ns = at.time_ns;
+        let is_final = history.is_final(at);
+        let line = at.line;
         Row { kind, process, function, value, key, error, time_ns, committed, is_final, line }
     };
     match *entry {

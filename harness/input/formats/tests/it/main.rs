@@ -51,7 +51,8 @@ fn normalize(history: &Imported) -> NormalizedHistory {
     let rank = |index| order.binary_search(&index).unwrap();
     let one = |o: &duress_formats::Operation| {
         let end = o.completed.map_or(usize::MAX, |m| rank(m.index));
-        let (function, key) = (o.op.f.clone(), o.op.key.clone());
+        let function = o.op.f.clone();
+        let key = o.op.key.clone();
         (
             o.process.0,
             function,

@@ -64,7 +64,8 @@ pub(super) fn glob<'a>(field: &Field<'a>) -> Result<&'a str, Problem> {
 
 /// Reads the keys that turn a bit flip into permanent damage. `None` for a temporary flip.
 pub(super) fn lasting_bit_flip(fields: &mut Fields<'_>) -> Result<Option<AdminFault>, Problem> {
-    let (files, stays) = (fields.get("files"), fields.get("stays"));
+    let files = fields.get("files");
+    let stays = fields.get("stays");
     match (stays.map_or(Ok(false), |field| field.flag())?, files) {
         (true, files) => damage(files, None).map(Some),
         (false, None) => Ok(None),

@@ -76,11 +76,13 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
         Kind::Loss => Effect::Links(LinkFault::Loss(keys.share()?)),
         Kind::Duplicate => Effect::Links(LinkFault::Duplicate(keys.share()?)),
         Kind::Reorder => {
-            let (share, by) = (keys.share()?, keys.required("by")?);
+            let share = keys.share()?;
+            let by = keys.required("by")?;
             Effect::Links(LinkFault::Reorder { share, by: by.duration(us..=MAX_DELAY)? })
         }
         Kind::Corrupt => {
-            let (share, checksum) = (keys.share()?, keys.fields.get("checksum"));
+            let share = keys.share()?;
+            let checksum = keys.fields.get("checksum");
             let checksum = checksum.map_or(Ok(Checksum::Wrong), |field| field.choice(CHECKSUMS))?;
             Effect::Links(LinkFault::Corrupt { share, checksum })
         }
@@ -119,7 +121,8 @@ pub(crate) fn read<'a>(kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -
             keys.clock(ClockChange::Rate(by))?
         }
         Kind::ClockStrobe => {
-            let (by, every) = (signed(&keys.required("by")?)?, keys.required("every")?.duration(MS..=HOUR)?);
+            let by = signed(&keys.required("by")?)?;
+            let every = keys.required("every")?.duration(MS..=HOUR)?;
             keys.clock(ClockChange::Strobe { by, every })?
         }
         Kind::ClockFreeze => keys.clock(ClockChange::Freeze)?,
@@ -200,7 +203,8 @@ impl<'f> ParameterReader<'_, 'f> {
 
     /// Reads the optional `files` and `share` of a disk fault.
     fn disk(&mut self, fault: DiskFault) -> Result<Effect, Problem> {
-        let (files, share) = (self.fields.get("files"), self.fields.get("share"));
+        let files = self.fields.get("files");
+        let share = self.fields.get("share");
         let read_glob = |field: Field<'f>| {
             let text = admin::glob(&field)?;
             let invalid = |error: glob::PatternError| format!("{} is not a valid glob: {}", field.path, error.msg);
@@ -212,8 +216,10 @@ impl<'f> ParameterReader<'_, 'f> {
     }
 
     fn preemption(&mut self) -> Result<Preemption, Problem> {
-        let (share, nth) = (self.fields.get("share"), self.fields.get("nth"));
-        let (code, within) = (self.fields.get("code"), self.fields.get("within"));
+        let share = self.fields.get("share");
+        let nth = self.fields.get("nth");
+        let code = self.fields.get("code");
+        let within = self.fields.get("within");
         let by = self.required("by")?.duration(Duration::from_micros(1)..=Preemption::MAX_HOLD)?;
         let within = within.as_ref().map(|field| field.short_text("the name of a function")).transpose()?;
         let preemption = match (code, within) {
@@ -232,7 +238,8 @@ impl<'f> ParameterReader<'_, 'f> {
 
     fn delay(&mut self) -> Result<LinkFault, Problem> {
         let by = self.required("by")?.duration(MS..=MAX_DELAY)?;
-        let (jitter, shape) = (self.fields.get("jitter"), self.fields.get("shape"));
+        let jitter = self.fields.get("jitter");
+        let shape = self.fields.get("shape");
         match (jitter, shape) {
             (None, None) => Ok(LinkFault::Delay { by, jitter: Duration::ZERO, shape: DelayDistribution::Constant }),
             (Some(jitter), shape) => {

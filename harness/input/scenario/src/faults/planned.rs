@@ -63,7 +63,8 @@ impl FaultContext<'_> {
             Origin::User if !parameters.contains_key(&kind) => support::check_planned(self.target, kind, field),
             _ => Ok(()),
         };
-        let (mut found, mut known) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut known = Vec::new();
         let items = match &field.node.value {
             document::Value::Map(_) => {
                 let mut fields = field.fields("a map of kinds")?;
@@ -85,7 +86,8 @@ impl FaultContext<'_> {
         };
         known.extend(kind_names());
         known.extend(self.target.administration().actions.iter().map(|action| action.name.as_str()));
-        let (mut actions, mut has_all_actions) = (Vec::new(), false);
+        let mut actions = Vec::new();
+        let mut has_all_actions = false;
         for item in &items {
             let text = item.text("a fault kind")?;
             let kind = match kind(item, &known) {
@@ -142,7 +144,8 @@ impl FaultContext<'_> {
         let mut parameters = self.parameters(&mut fields)?;
         let kinds = kinds.map_or(Ok(default.kinds), |field| self.kinds(&field, &mut parameters))?;
         let kinds = self.target.with_rollout(kinds);
-        let (has_admin, has_links) = (has_admin(&kinds), has_links(&kinds));
+        let has_admin = has_admin(&kinds);
+        let has_links = has_links(&kinds);
         if let Some(kind) = parameters.keys().find(|kind| !kinds.contains(kind)) {
             let problem =
                 fields.problem(kind.name(), format!("faults.{kind} has no effect: {kind} is not in faults.kinds"));

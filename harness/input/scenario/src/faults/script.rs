@@ -78,7 +78,8 @@ impl<'a> Script<'a, '_> {
     /// One entry of the list.
     fn entry(&mut self, field: &Field<'a>) -> Result<(), Problem> {
         let mut fields = field.fields(ENTRY)?;
-        let (at, when) = (fields.get("at"), fields.get("when"));
+        let at = fields.get("at");
+        let when = fields.get("when");
         let time = self.context.time;
         let start = match (at, when) {
             (Some(at), None) => Start { at: at.duration(Duration::ZERO..=time)?, when: None, names: Vec::new() },
@@ -172,7 +173,8 @@ impl<'a> Script<'a, '_> {
     }
 
     fn repeat(&self, fields: &mut Fields<'a>, start: &Start<'a>) -> Result<Repeat, Problem> {
-        let (times, every) = (fields.get("times"), fields.get("every"));
+        let times = fields.get("times");
+        let every = fields.get("every");
         let max = MAX_FAULTS as u64;
         let count = times.as_ref().map_or(Ok(1), |times| times.integer(1..=max))? as u32;
         let Some(every) = every else {

@@ -108,7 +108,8 @@ impl FaultContext<'_> {
         };
         let mut fields = field.fields(&expected)?;
         let grudge = self.links(kind, &mut fields, field)?;
-        let (clients, port) = (fields.get("clients"), port(&mut fields)?);
+        let clients = fields.get("clients");
+        let port = port(&mut fields)?;
         let effect = effects::read(kind, &mut fields, field)?;
         fields.finish(&format!("the {kind} fault"))?;
         let sides = clients.as_ref().map_or(Ok(Sides::Stay), |clients| clients.choice(SIDES))?;
@@ -162,7 +163,9 @@ impl FaultContext<'_> {
 
     /// `grudge: …`, or `links: …` with `one_way: …`.
     fn links<'a>(&self, kind: Kind, fields: &mut Fields<'a>, owner: &Field<'a>) -> Result<Grudge, Problem> {
-        let (named, links, one_way) = (fields.get("grudge"), fields.get("links"), fields.get("one_way"));
+        let named = fields.get("grudge");
+        let links = fields.get("links");
+        let one_way = fields.get("one_way");
         let path = &owner.path;
         match (named, links) {
             (Some(_), Some(links)) => {
@@ -236,7 +239,8 @@ impl FaultContext<'_> {
                 Err(problem.suggest("write a map such as {from: leader, to: all}"))
             }
         };
-        let (from, to) = (end("from")?, end("to")?);
+        let from = end("from")?;
+        let to = end("to")?;
         fields.finish("a group of links")?;
         match (&from, &to) {
             (Selector::Names(a), Selector::Names(b)) if a.iter().all(|host| b.iter().all(|other| host == other)) => {
@@ -271,7 +275,8 @@ impl FaultContext<'_> {
             return Err(self.leaderless_error(field, text));
         }
         if self.nodes() < grudge.min_nodes() {
-            let (min, nodes) = (grudge.min_nodes(), self.nodes());
+            let min = grudge.min_nodes();
+            let nodes = self.nodes();
             return Err(field
                 .problem(format!("the grudge {text} needs at least {min} nodes, but target.nodes is {nodes}"))
                 .suggest("choose another grudge or raise target.nodes"));
@@ -339,7 +344,9 @@ impl FaultContext<'_> {
             return Err(self.leaderless_error(field, selector.name()));
         }
         if self.nodes() < selector.min_nodes() {
-            let (name, min, nodes) = (selector.name(), selector.min_nodes(), self.nodes());
+            let name = selector.name();
+            let min = selector.min_nodes();
+            let nodes = self.nodes();
             let message = format!("`{name}` needs at least {min} nodes, but target.nodes is {nodes}");
             return Err(field.problem(message));
         }
@@ -379,7 +386,8 @@ impl FaultContext<'_> {
         };
         let groups = self.target.facts().groups.iter().filter(|group| group.count > 0);
         let nodes: Vec<String> = groups.map(|group| span(&group.prefix, group.count)).collect();
-        let (nodes, clients) = (nodes.join(" and "), span("c", self.clients));
+        let nodes = nodes.join(" and ");
+        let clients = span("c", self.clients);
         let problem = field.problem(format!("unknown host `{}`", excerpt(text)));
         let hosts = format!("nodes are {nodes}, client hosts are {clients}");
         Err(match Selector::named(names::current(text)) {

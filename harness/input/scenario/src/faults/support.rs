@@ -105,7 +105,8 @@ pub(super) fn check_script(target: &Target, faults: &[(&TimedFault, &Field<'_>)]
         let lasting = faults.iter().filter(|(timed, _)| timed.fault.kind() == kind && timed.is_permanent());
         lasting.filter_map(|(timed, _)| timed.fault.selector()).collect()
     };
-    let (additions, removals) = (selectors(Kind::AddNode), selectors(Kind::RemoveNode));
+    let additions = selectors(Kind::AddNode);
+    let removals = selectors(Kind::RemoveNode);
     let may_select = |selectors: &[&Selector], node: &Host| {
         selectors.iter().any(|selector| !matches!(selector, Selector::Names(names) if !names.contains(node)))
     };

@@ -20,7 +20,8 @@ impl Faults {
         if !target.facts().synchronous {
             return Faults::Planned(target.complete_plan(Plan::default()));
         }
-        let (kinds, mut faults) = (target.tolerated_faults(), Vec::new());
+        let kinds = target.tolerated_faults();
+        let mut faults = Vec::new();
         let mut at = FIRST_FAULT.min(time / 4);
         for (number, (kind, longest)) in (1..=MAX_FAULTS as u64).zip(kinds.iter().cycle()) {
             let duration = (*longest).min(time / 2);

@@ -124,7 +124,8 @@ fn file_glob<'a>(field: &Field<'a>) -> Result<&'a str, Problem> {
 
 fn message(field: &Field<'_>) -> Result<ProgramEvent, Problem> {
     let mut fields: Fields<'_> = field.fields("a map such as {port: 2380, min_bytes: 100}")?;
-    let (port, [min, max]) = (port(&mut fields)?, ["min_bytes", "max_bytes"].map(|key| fields.get(key)));
+    let port = port(&mut fields)?;
+    let [min, max] = ["min_bytes", "max_bytes"].map(|key| fields.get(key));
     fields.finish("`receives`")?;
     let min = min.map_or(Ok(1), |min| min.integer(1..=u32::MAX.into()))?;
     let max = max.map_or(Ok(u32::MAX.into()), |max| max.integer(min..=u32::MAX.into()))?;

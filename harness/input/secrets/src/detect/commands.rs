@@ -6,7 +6,8 @@ use super::{CredentialMatch, Hint, Syntax, hint, is_literal, quoted};
 
 /// The words of a command or of a list literal, without their quotes.
 pub(crate) fn words(line: &str) -> Vec<Range<usize>> {
-    let (mut words, mut at) = (Vec::new(), 0);
+    let mut words = Vec::new();
+    let mut at = 0;
     while let Some(skipped) = line[at..].find(|c: char| !c.is_whitespace() && !",[(".contains(c)) {
         let start = at + skipped;
         if let Some(word) = quoted(line, start) {
@@ -56,7 +57,8 @@ pub(crate) fn in_arguments(words: &[&str]) -> Vec<(usize, CredentialMatch)> {
     const PROGRAMS: [&str; 10] =
         ["redis", "valkey", "keydb", "mysql", "mariadb", "mongo", "sshpass", "curl", "etcdctl", "rabbitmq"];
     let mut found = Vec::new();
-    let (mut program, mut has_acl) = ("", false);
+    let mut program = "";
+    let mut has_acl = false;
     for (index, &word) in words.iter().enumerate() {
         let mut add = |index: usize, start: usize, name: &str, hint: Hint| {
             let value = words.get(index).and_then(|word| word.get(start..)).unwrap_or_default();

@@ -42,7 +42,9 @@ pub fn matrices(situations: &[CoverageRow]) -> Vec<Vec<Vec<String>>> {
 pub fn untested(situations: &[CoverageRow]) -> Option<String> {
     let untested: Vec<String> = situations.iter().filter(|row| row.count == 0).map(describe).collect();
     let (first, more) = untested.split_at(untested.len().min(MAX_LISTED));
-    let (count, all, more) = (untested.len(), situations.len(), if more.is_empty() { "" } else { ", ..." });
+    let count = untested.len();
+    let all = situations.len();
+    let more = if more.is_empty() { "" } else { ", ..." };
     (count > 0).then(|| format!("{count} of {all} situations were never tested: {}{more}", first.join(", ")))
 }
 

@@ -15,7 +15,8 @@ pub fn annotations(all: &[CiRun]) -> Vec<String> {
         let replay = if run.replay.is_empty() { String::new() } else { format!("\n{}", run.replay) };
         let message = format!("{}{replay}", check.message());
         let (file, line) = check.location(run);
-        let (file, title) = (escaped(file, true), escaped(&title, true));
+        let file = escaped(file, true);
+        let title = escaped(&title, true);
         format!("::{kind} file={file},line={line},title={title}::{}", escaped(&message, false))
     };
     let checks = all.iter().flat_map(|run| run.checks.iter().map(move |check| (run, check)));

@@ -67,7 +67,8 @@ fn suite(xml: &mut Xml, run: &CiRun) -> io::Result<()> {
 
 /// The run's time is that of its first case: readers add them up.
 fn case(xml: &mut Xml, run: &CiRun, check: &CiCheck, first: bool) -> io::Result<()> {
-    let (class, time) = (format!("duress.{}", run.name), format!("{:.3}", if first { run.seconds } else { 0.0 }));
+    let class = format!("duress.{}", run.name);
+    let time = format!("{:.3}", if first { run.seconds } else { 0.0 });
     let case = element(xml, "testcase", &[("classname", &class), ("name", &check.name), ("time", &time)]);
     let kind = match check.verdict {
         Verdict::Valid => return case.write_empty().map(drop),

@@ -60,7 +60,8 @@ pub struct CiCheck {
 impl CiCheck {
     /// A check without an explanation.
     pub fn new(name: &str, verdict: Verdict, class: Option<Class>, summary: &str) -> CiCheck {
-        let (name, summary) = (name.into(), summary.into());
+        let name = name.into();
+        let summary = summary.into();
         CiCheck { name, verdict, class, summary, explanation: Vec::new(), opening: Vec::new(), source: None }
     }
 

@@ -103,7 +103,8 @@ fn both_acknowledged(run: &RunView<'_>) -> Markup {
         }
     });
     let Some((first, new, old, at)) = late else { return Markup::default() };
-    let (old, new) = (old.node, new.node);
+    let old = old.node;
+    let new = new.node;
     let name = |node: Option<&duress_core::history::Host>| node.map_or(String::new(), ToString::to_string);
     let begin = first.saturating_sub(3).max(at.saturating_sub(MAX_ROWS / 2));
     let both: Vec<_> = acks().skip(begin).filter(|ack| ack.node == old || ack.node == new).take(MAX_ROWS).collect();

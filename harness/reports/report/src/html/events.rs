@@ -59,9 +59,10 @@ struct Columns<'a> {
 
 impl<'a> Columns<'a> {
     fn new(list: &EventList<'a>, events: &'a [StreamEvent]) -> Columns<'a> {
-        let (debuggable, cursor) = (list.debuggable, list.cursor.0 / 1_000);
-        let (mut columns, mut indices) =
-            (Columns { kinds: &KINDS, debuggable, cursor, ..Columns::default() }, BTreeMap::new());
+        let debuggable = list.debuggable;
+        let cursor = list.cursor.0 / 1_000;
+        let mut columns = Columns { kinds: &KINDS, debuggable, cursor, ..Columns::default() };
+        let mut indices = BTreeMap::new();
         let mut index_of = |host: &'a Host, hosts: &mut Vec<&'a str>| {
             *indices.entry(host).or_insert_with(|| {
                 hosts.push(host);
@@ -101,7 +102,8 @@ fn line(event: &StreamEvent) -> String {
 
 /// Renders the list's container and embedded data.
 pub(super) fn section(list: &EventList<'_>) -> Markup {
-    let (all, mut count) = (list.stream.events(), MAX_EVENTS);
+    let all = list.stream.events();
+    let mut count = MAX_EVENTS;
     let columns = loop {
         let columns = Columns::new(list, &all[list.stream.around(list.cursor, count)]);
         let bytes: usize = columns.line.iter().map(String::len).sum();

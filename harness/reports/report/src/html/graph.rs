@@ -26,16 +26,23 @@ pub(super) fn svg(drawing: &Drawing) -> Markup {
         (WIDTH / 2.0 + 1.6 * radius * angle.cos(), height / 2.0 + radius * angle.sin())
     };
     let edge = |(from, to, label): &(usize, usize, String)| {
-        let ((x1, y1), (x2, y2)) = (place(*from), place(*to));
-        let (dx, dy) = (x2 - x1, y2 - y1);
+        let (x1, y1) = place(*from);
+        let (x2, y2) = place(*to);
+        let dx = x2 - x1;
+        let dy = y2 - y1;
         let length = dx.hypot(dy).max(1.0);
-        let (ux, uy) = (dx / length, dy / length);
+        let ux = dx / length;
+        let uy = dy / length;
         // Curve edges so that opposite ones do not coincide.
         let bend = 0.18 * length;
-        let (cx, cy) = ((x1 + x2) / 2.0 + uy * bend, (y1 + y2) / 2.0 - ux * bend);
-        let (sx, sy) = (x1 + ux * NODE, y1 + uy * NODE);
-        let (ex, ey) = (x2 - ux * (NODE + 3.0), y2 - uy * (NODE + 3.0));
-        let (tx, ty) = ((x1 + x2) / 4.0 + cx / 2.0, (y1 + y2) / 4.0 + cy / 2.0);
+        let cx = (x1 + x2) / 2.0 + uy * bend;
+        let cy = (y1 + y2) / 2.0 - ux * bend;
+        let sx = x1 + ux * NODE;
+        let sy = y1 + uy * NODE;
+        let ex = x2 - ux * (NODE + 3.0);
+        let ey = y2 - uy * (NODE + 3.0);
+        let tx = (x1 + x2) / 4.0 + cx / 2.0;
+        let ty = (y1 + y2) / 4.0 + cy / 2.0;
         html! {
             path d=(format_args!("M{sx:.0} {sy:.0} Q{cx:.0} {cy:.0} {ex:.0} {ey:.0}"))
                 fill="none" stroke="currentColor" marker-end="url(#arrow)" {}

@@ -328,7 +328,8 @@ mod tests {
                     {:process 0, :type :info, :f :write, :value 1, :time 5000000000}\n";
         with_report(text, vec![1], |checked| {
             let series = &chart_data(&page(checked))["latencies"]["series"];
-            let (write, read) = (&series[0], &series[1]);
+            let write = &series[0];
+            let read = &series[1];
             assert_eq!([&write["name"], &read["name"]], ["write", "read"]);
             assert_eq!([&write["slowest"][2][0], &write["p99"][0], &read["p50"][0]], [5_000_000, 5_000_000, 2_000]);
         });
@@ -347,7 +348,8 @@ mod tests {
             let page = page(checked);
             assert!(page.len() < 5_000_000, "{}", page.len());
             let whole = checked.whole.filter(|whole| whole.is_packed()).unwrap();
-            let (cited, places) = (whole.select(vec![5, 40_000]).history, [(5, 0), (40_000, 1)].into());
+            let cited = whole.select(vec![5, 40_000]).history;
+            let places = [(5, 0), (40_000, 1)].into();
             assert!(page == super::page(&HistoryReport { history: &cited, cited_indices: &places, ..*checked }));
             let unpacked = compact::CompactHistory::from(checked.history.clone());
             assert!(page == super::page(&HistoryReport { whole: Some(&unpacked), ..*checked }));

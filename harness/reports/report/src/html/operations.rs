@@ -33,7 +33,8 @@ pub(super) fn diagram(report: &Report, run: &RunView<'_>) -> Markup {
     let dead_end = report.orders.first();
     let impossible = dead_end.map(|end| end.impossible).or((report.core.len() == 1).then(|| report.core[0]));
     let points = dead_end.map_or(Vec::new(), |end| layout.linearization_points(end));
-    let (width, height) = (layout.right() + 4, layout.top() + layout.lanes.len() * LANE + 4);
+    let width = layout.right() + 4;
+    let height = layout.top() + layout.lanes.len() * LANE + 4;
     html! {
         figure.operations {
             div.picture {
@@ -102,8 +103,10 @@ struct Layout<'a> {
 
 impl<'a> Layout<'a> {
     fn new(timeline: &'a Timeline, run: &'a RunView<'a>) -> Layout<'a> {
-        let (rows, columns) = (&timeline.rows[..], timeline.columns);
-        let (mut times, mut lanes) = (vec![Time(0); columns], BTreeMap::new());
+        let rows = &timeline.rows[..];
+        let columns = timeline.columns;
+        let mut times = vec![Time(0); columns];
+        let mut lanes = BTreeMap::new();
         for row in rows {
             let operation = &run.operation(row.index).cloned();
             lanes.insert(row.process, text::invoker(operation));
@@ -161,7 +164,8 @@ impl<'a> Layout<'a> {
     }
 
     fn bar(&self, row: &Row, impossible: bool) -> Markup {
-        let ((from, to), y) = (self.span(row), self.y(row.process));
+        let (from, to) = self.span(row);
+        let y = self.y(row.process);
         html! {
             g class={ "bar " (row.outcome) @if impossible { " impossible" } } data-process=(row.process) {
                 title { "process " (row.process) ", history line " (row.lines.0) }

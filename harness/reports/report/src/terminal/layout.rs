@@ -82,8 +82,10 @@ fn is_preformatted(line: &str) -> bool {
 
 /// The hanging indent: the start of the last column in the first half of the width, or else the line's indent plus two.
 fn hanging_indent(line: &str, width: usize) -> usize {
-    let (mut column, mut gap) = (0, 0);
-    let (mut first, mut last) = (None, 0);
+    let mut column = 0;
+    let mut gap = 0;
+    let mut first = None;
+    let mut last = 0;
     let mut escape = false;
     for c in line.chars() {
         // Colour codes (ESC [ … m) have no width.
@@ -170,8 +172,8 @@ mod tests {
 
     #[test]
     fn paths_and_quoted_commands_stay_on_one_line() {
-        let (command, path) =
-            ("`dur hunt 'my runs/a.yaml' --runs 9`", "Report: /home/ada lovelace/my stored runs/a/report.html");
+        let command = "`dur hunt 'my runs/a.yaml' --runs 9`";
+        let path = "Report: /home/ada lovelace/my stored runs/a/report.html";
         let text = format!("To try more seeds, run {command} and wait.\n{path}\n");
         let folded = fold(&text, Options { width: Some(MIN_WIDTH), ..Options::default() });
         assert_eq!(folded, format!("To try more seeds, run\n  {command}\n  and wait.\n{path}\n"));

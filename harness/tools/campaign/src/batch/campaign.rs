@@ -142,7 +142,9 @@ impl Campaign {
         let Some(first) = files.first() else { return Ok(None) };
         let merged = crate::shards::merge(&files)?;
         if merged.count != record.shards {
-            let (file, count, expected) = (first.display(), merged.count, record.shards);
+            let file = first.display();
+            let count = merged.count;
+            let expected = record.shards;
             return Err(Failure::Usage(format!("{file}: one of {count} shards, but the campaign has {expected}")));
         }
         Ok(Some(merged))
@@ -203,7 +205,9 @@ impl Record {
     /// Waits until the job has no active tasks, and returns whether that happened within `limit`. A busy or restarting
     /// engine fails some queries, so `warn` receives the first failure of a series and the wait continues.
     pub fn wait(&self, engine: &dyn BatchEngine, limit: Duration, warn: &dyn Fn(&Failure)) -> Result<bool, Failure> {
-        let (began, mut failures, mut has_answered) = (Instant::now(), 0, false);
+        let began = Instant::now();
+        let mut failures = 0;
+        let mut has_answered = false;
         loop {
             let queue = engine.queue(&self.job, self.shards);
             let left = limit.saturating_sub(began.elapsed());

@@ -20,7 +20,8 @@ pub(crate) fn call(command: &mut Command, input: &str) -> Result<Reply, Failure>
     let failed = |reason: &str| Failure::Infrastructure(format!("{program} failed: {reason}"));
     let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let mut child = child.map_err(|e| Failure::infrastructure(&format!("cannot run {program} from the PATH"), e))?;
-    let (stdin, input) = (child.stdin.take(), input.to_owned());
+    let stdin = child.stdin.take();
+    let input = input.to_owned();
     // A client that does not read its input reports the reason itself.
     std::thread::spawn(move || stdin.map(|mut stdin| stdin.write_all(input.as_bytes())));
     let streams = [capture(child.stdout.take()), capture(child.stderr.take())];

@@ -102,7 +102,8 @@ impl Campaign {
         let volume = normalized(volume.unwrap_or(self.path()))?;
         for path in [Some(self.path()), preflight.file.as_deref()].into_iter().flatten() {
             if !normalized(path)?.starts_with(&volume) {
-                let (path, volume) = (path.display(), volume.display());
+                let path = path.display();
+                let volume = volume.display();
                 return Err(Failure::Usage(format!(
                     "pods cannot read {path}, which is outside the shared volume {volume}; move it, or set --volume-path"
                 )));

@@ -77,7 +77,8 @@ pub(super) fn analyze(file: &Source, loader: &mut Loader, analysis: &mut Analysi
         return analyze_yaml(&loader.include(file, at, &locate(file.directory(), value))?, analysis);
     }
     for flag in command_line {
-        let (name, at) = (flag.name.clone(), flag.at.clone());
+        let name = flag.name.clone();
+        let at = flag.at.clone();
         if name.contains(['$', '`']) {
             let message = "The command line contains a variable or a command, which can add any flag";
             analysis.report_undetermined(&name, &at, message, "Write the flags out");
@@ -154,9 +155,11 @@ fn is_for_shell(file: &Source) -> bool {
 
 /// The last value of each variable.
 fn parse(file: &Source, analysis: &mut Analysis) -> Variables {
-    let (shell, mut variables) = (is_for_shell(file), Variables::new());
+    let shell = is_for_shell(file);
+    let mut variables = Variables::new();
     for (line, assignment) in read_assignments(&file.text, shell) {
-        let (at, message) = (file.at(line), "The line is not an assignment");
+        let at = file.at(line);
+        let message = "The line is not an assignment";
         match assignment {
             Some((name, Some(value))) => drop(variables.insert(name, (at, value))),
             Some((name, None)) => {
@@ -175,9 +178,12 @@ type Assignment = (String, Option<String>);
 /// The number of each line that is not a comment, with its assignment if it is one.
 pub(crate) fn read_assignments(text: &str, shell: bool) -> Vec<(usize, Option<Assignment>)> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
-    let (mut chars, mut line, mut assignments) = (text.chars().peekable(), 1, Vec::new());
+    let mut chars = text.chars().peekable();
+    let mut line = 1;
+    let mut assignments = Vec::new();
     while chars.peek().is_some() {
-        let (first, mut head) = (line, String::new());
+        let first = line;
+        let mut head = String::new();
         while let Some(c) = chars.next_if(|c| *c != '\n' && !head.ends_with('=')) {
             head.push(c);
         }
@@ -230,7 +236,8 @@ fn read_value(chars: &mut Peekable<Chars<'_>>, line: &mut usize, shell: bool) ->
 
 /// The flags of a command line. A flag without a value is a boolean that is set. A word that is no flag is its own name.
 pub(crate) fn parse_flags(words: &[Line]) -> Vec<Flag> {
-    let (mut words, mut flags) = (words.iter().peekable(), Vec::new());
+    let mut words = words.iter().peekable();
+    let mut flags = Vec::new();
     while let Some((at, word)) = words.next() {
         let Some(flag) = word.strip_prefix("--").or(word.strip_prefix('-')) else {
             flags.push(Flag { name: word.clone(), value: String::new(), at: at.clone() });

@@ -56,7 +56,8 @@ fn analyze_yaml(file: &Source, analysis: &mut Analysis) -> Result<(), Error> {
     let mut entries: Vec<&Entry> = document.root.entries().iter().filter(|entry| !entry.value.is_null()).collect();
     entries.sort_by_key(|entry| &entry.key);
     for Entry { key: name, location: line, value: node } in entries {
-        let (key, at) = (name.to_ascii_lowercase(), file.at(*line));
+        let key = name.to_ascii_lowercase();
+        let at = file.at(*line);
         if let Some(section) = tls_section(&key) {
             let advice = format!("Write it under {section}, without the prefix `peer-`");
             analysis.report_at(
@@ -71,7 +72,8 @@ fn analyze_yaml(file: &Source, analysis: &mut Analysis) -> Result<(), Error> {
         for entry in
             node.entries().iter().filter(|entry| key.ends_with("-transport-security") && !entry.value.is_null())
         {
-            let (inner, at) = (entry.key.to_ascii_lowercase(), file.at(entry.location));
+            let inner = entry.key.to_ascii_lowercase();
+            let at = file.at(entry.location);
             let path = format!("{key}.{inner}");
             match normalize(&inner, SETTINGS.get(&inner).map_or(Kind::List, |(_, kind)| kind), &entry.value) {
                 Ok(value) => analysis.set(&path, &path, value, &at),

@@ -43,8 +43,9 @@ pub(super) fn read(lines: &[(usize, &str)], is_known: impl Fn(&str) -> bool) -> 
 }
 
 fn parse(lines: &[(usize, &str)], separator: &str) -> Table {
-    let (mut table, mut header, mut record) =
-        (Table::default(), Vec::<String>::new(), None::<(usize, Vec<(String, String)>)>);
+    let mut table = Table::default();
+    let mut header = Vec::<String>::new();
+    let mut record = None::<(usize, Vec<(String, String)>)>;
     for &(line, text) in lines {
         let mut cells = cells(text, separator);
         let is = |index: usize, name: &str| cells.get(index).is_some_and(|cell| cell.eq_ignore_ascii_case(name));

@@ -68,7 +68,8 @@ fn load_project(sources: &[Text<'_>], context: &Context) -> Result<(Node, PathBu
         None => context.text(path),
     };
     let paths: Vec<PathBuf> = sources.iter().map(|(at, _)| at.file.to_path_buf()).collect();
-    let (directory, environment) = (absolute(&paths[0]), environment(context));
+    let directory = absolute(&paths[0]);
+    let environment = environment(context);
     let mut request = Request { directory, profiles: vec!["*".into()], environment, ..Request::default() };
     if paths[0].is_dir() {
         request.use_default_files(Some(&read))?;
@@ -92,7 +93,8 @@ pub(crate) fn variables_at(inputs: &[crate::Input], line: &Location) -> Vec<Rc<V
     let projects = projects.filter(|project| project[0].0.file.is_dir() || is_project(project[0].1));
     let roots: Vec<_> =
         projects.filter_map(|project| Some(load_project(project, &Context::default()).ok()?.0)).collect();
-    let (mut pending, mut variables) = (Vec::from_iter(&roots), Vec::new());
+    let mut pending = Vec::from_iter(&roots);
+    let mut variables = Vec::new();
     while let Some(node) = pending.pop() {
         // In a list of arguments, a flag's value may be on the next line.
         let own = at(node);

@@ -41,7 +41,8 @@ pub(super) fn excerpts(file: &Location, text: &str) -> Result<Vec<Excerpt>, Erro
         _ => return Ok(Vec::new()),
     };
     // A server lists each name once, so a repetition belongs to the next server.
-    let (mut listings, mut counts) = (Vec::<Vec<&Row>>::new(), BTreeMap::new());
+    let mut listings = Vec::<Vec<&Row>>::new();
+    let mut counts = BTreeMap::new();
     for row in &table.rows {
         let index: usize = *counts.entry(&row.1).and_modify(|count| *count += 1).or_default();
         if index == MAX_ITEMS {

@@ -166,7 +166,8 @@ pub(super) struct Mount {
 
 impl Mount {
     pub(super) fn new(path: &str, at: &Location, backing: Backing) -> Mount {
-        let (name, path) = (path.into(), normalize(&Path::new("/").join(path)));
+        let name = path.into();
+        let path = normalize(&Path::new("/").join(path));
         Mount {
             path,
             name,
@@ -205,7 +206,8 @@ impl<'a> FileSystem<'a> {
     /// The files at a path whose last component may contain `*`. `None` if the input does not show them all.
     pub(super) fn find(&self, path: &Path) -> Option<Files> {
         let path = normalize(path);
-        let (directory, pattern) = (path.parent()?, path.file_name()?.to_str()?);
+        let directory = path.parent()?;
+        let pattern = path.file_name()?.to_str()?;
         if pattern.contains(['?', '[', '$']) || directory.to_string_lossy().contains(['*', '?', '[', '$']) {
             return None;
         }

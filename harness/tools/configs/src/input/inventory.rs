@@ -65,7 +65,8 @@ impl Inventory<'_> {
         let products: Vec<_> = servers.iter().flatten().map(|server| server.excerpt.product).collect();
         let mut loose = self.loose_files(traced, &products, context)?;
         loose.retain_mut(|(name, excerpt)| {
-            let (file, product) = (&excerpt.files[0], excerpt.product);
+            let file = &excerpt.files[0];
+            let product = excerpt.product;
             let message = format!("No server in the input is known to read {}", quote(name));
             let mut own: Vec<_> = servers.iter_mut().flatten().filter(|one| one.excerpt.product == product).collect();
             // A file that its server ignores is a mistake, and not the file of another member.
@@ -81,7 +82,8 @@ impl Inventory<'_> {
             }
             true
         });
-        let (mut excerpts, script_words) = (Vec::new(), self.script_words());
+        let mut excerpts = Vec::new();
+        let script_words = self.script_words();
         for (_, excerpt) in loose {
             // A script usually copies such a file, so its lines can show a violation, unless a script names their setting.
             let is_owner = |server: &&mut Server<'_>| server.lacks_file && server.excerpt.product == excerpt.product;

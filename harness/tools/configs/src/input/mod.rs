@@ -83,7 +83,8 @@ pub(crate) fn read_edited(inputs: &[Input], overlay: &Overlay) -> Result<Vec<Ana
     };
     if let Some(reader) = reader {
         inputs.iter().try_for_each(|input| Loader::open(&input.path, &input.contents).map(drop))?;
-        let (context, paths) = (context(), Vec::from_iter(inputs.iter().map(|input| &*input.path)));
+        let context = context();
+        let paths = Vec::from_iter(inputs.iter().map(|input| &*input.path));
         let mut analyses = analyze(reader(&sources, &context)?, &paths, inputs[0].product, &context)?;
         analyses.iter_mut().for_each(|analysis| analysis.launch.is_merged = true);
         return Ok(analyses);
@@ -103,7 +104,8 @@ fn read_with(
     product: Option<Product>,
     context: &Context,
 ) -> Result<Vec<Analysis>, Error> {
-    let (file, text) = (&Location { file: path.into(), line: 1 }, readable_text(contents));
+    let file = &Location { file: path.into(), line: 1 };
+    let text = readable_text(contents);
     if product.is_none() && is_scenario(&text) {
         return Ok(Vec::new());
     }
@@ -123,7 +125,8 @@ fn analyze(
     product: Option<Product>,
     context: &Context,
 ) -> Result<Vec<Analysis>, Error> {
-    let (file, analyses) = (&Location { file: paths[0].into(), line: 1 }, inventory.analyze(paths, product, context)?);
+    let file = &Location { file: paths[0].into(), line: 1 };
+    let analyses = inventory.analyze(paths, product, context)?;
     if !context.charge(0) {
         return Err(Error::new(
             file,

@@ -98,7 +98,8 @@ struct Shell<'a, 'b> {
 impl Shell<'_, '_> {
     fn command(&mut self, mut words: &[Line]) {
         let is_local = words.iter().all(|(_, word)| assignment(word).is_some());
-        let (first, mut is_last) = (self.script.commands.len(), false);
+        let first = self.script.commands.len();
+        let mut is_last = false;
         let is_export = words.first().is_some_and(|(_, word)| word == "export");
         while let [(at, word), rest @ ..] = words {
             words = match (assignment(word), base_name(word)) {
@@ -184,7 +185,9 @@ impl Shell<'_, '_> {
             return;
         }
         self.depth += 1;
-        let (mut words, mut word, mut quote) = (Vec::new(), None::<Line>, None);
+        let mut words = Vec::new();
+        let mut word = None::<Line>;
+        let mut quote = None;
         let mut previous = ' ';
         let empty = || (at.clone(), String::new());
         while let Some(c) = chars.next().filter(|c| quote.is_some() || Some(*c) != end) {

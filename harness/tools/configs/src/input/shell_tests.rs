@@ -31,7 +31,8 @@ fn generate(random: &mut Random) -> String {
 
 /// The output of [`SERVER`], if the reader claims to know it.
 fn predict(text: &str) -> Option<String> {
-    let (at, context) = (Location { file: std::path::Path::new("a").into(), line: 1 }, Context::default());
+    let at = Location { file: std::path::Path::new("a").into(), line: 1 };
+    let context = Context::default();
     let mut process = Process::new(Platform::Compose, Workload::new("a", &at), &context);
     process.set_variable("A", &at, " x y");
     process.set_variable("B", &at, "");
@@ -48,7 +49,8 @@ fn exact_results_equal_those_of_real_shells() {
     let server = directory.path().join("server");
     fs::write(&server, SERVER).unwrap();
     fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).unwrap();
-    let (mut compared, mut differences) = (0, Vec::new());
+    let mut compared = 0;
+    let mut differences = Vec::new();
     for text in seeds(2000).map(|seed| generate(&mut Random::new(seed))) {
         let Some(ours) = predict(&text) else { continue };
         for shell in ["sh", "bash"] {

@@ -110,7 +110,8 @@ fn parse(file: &File, name: &str, directives: &mut Vec<Directive>) -> Result<(),
             is_service = text == "[Service]";
         }
         let Some((key, first)) = text.split_once('=') else { continue };
-        let (mut value, mut next) = (Vec::new(), Some((at, first.trim_start())));
+        let mut value = Vec::new();
+        let mut next = Some((at, first.trim_start()));
         while let Some((at, text)) = next {
             let continues = (text.len() - text.trim_end_matches('\\').len()) % 2 == 1;
             value.push((at.clone(), specify(&text[..text.len() - usize::from(continues)], name)));
@@ -130,7 +131,8 @@ fn parse(file: &File, name: &str, directives: &mut Vec<Directive>) -> Result<(),
 fn specify(text: &str, name: &str) -> String {
     let stem = name.strip_suffix(".service").filter(|stem| stem.len() < 100).unwrap_or("$UNIT");
     let (prefix, instance) = stem.split_once('@').unwrap_or((stem, ""));
-    let (mut chars, mut result) = (text.chars(), String::new());
+    let mut chars = text.chars();
+    let mut result = String::new();
     while let Some(c) = chars.next() {
         match if c == '%' { chars.next() } else { None } {
             None | Some('%') => result.push(c),
@@ -149,7 +151,9 @@ fn specify(text: &str, name: &str) -> String {
 
 /// Splits a value into words, with their quotes removed.
 fn split(lines: &[Line]) -> Vec<Line> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<Line>, None);
+    let mut words = Vec::new();
+    let mut word = None::<Line>;
+    let mut quote = None;
     let mut chars = lines.iter().flat_map(|(at, text)| text.chars().chain([' ']).map(move |c| (at, c)));
     while let Some((at, c)) = chars.next() {
         if quote.is_none() && c.is_ascii_whitespace() {

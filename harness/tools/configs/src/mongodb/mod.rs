@@ -66,7 +66,8 @@ fn read_assignments(file: &Source, analysis: &mut Analysis) {
 
 fn read_section(file: &Source, prefix: &str, section: &Node, analysis: &mut Analysis) {
     for entry in section.entries() {
-        let (name, at) = (format!("{prefix}{}", entry.key), file.at(entry.location));
+        let name = format!("{prefix}{}", entry.key);
+        let at = file.at(entry.location);
         if entry.value.is_map() && !name.starts_with(PARAMETER) {
             read_section(file, &format!("{name}."), &entry.value, analysis);
         } else if OPTIONS.starting_with(&format!("{name}.")).next().is_some() {
@@ -90,7 +91,8 @@ pub(crate) struct Flag {
 }
 
 pub(crate) fn parse_flags(arguments: &[Line]) -> Vec<Flag> {
-    let (mut words, mut flags) = (arguments.iter().peekable(), Vec::new());
+    let mut words = arguments.iter().peekable();
+    let mut flags = Vec::new();
     while let Some((at, word)) = words.next() {
         let (name, attached) = word.split_once('=').map_or((&**word, None), |(name, value)| (name, Some(value.into())));
         let name = if name == "-f" { "--config" } else { name };

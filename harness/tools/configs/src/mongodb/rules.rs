@@ -86,7 +86,8 @@ fn storage(analysis: &mut Analysis) {
             analysis.report(Violates(Durability), ENGINE, message, "Use wiredTiger");
         }
         other => {
-            let (setting, message) = (&analysis.settings[ENGINE], format!("No rule knows the engine {}", quote(other)));
+            let setting = &analysis.settings[ENGINE];
+            let message = format!("No rule knows the engine {}", quote(other));
             analysis.report_part(&Part::new(&setting.name, &setting.location, message), &Guarantee::OF_DATA);
         }
     }

@@ -33,7 +33,8 @@ pub(crate) fn is_of_plugin(key: &str) -> bool {
 
 /// The product that reads an option file, if it has a group for a server.
 pub(crate) fn detect(lines: &[&str]) -> Option<Product> {
-    let (mut has_server, mut is_mariadb) = (false, false);
+    let mut has_server = false;
+    let mut is_mariadb = false;
     for entry in lines.iter().map(|line| syntax::parse_line(line)) {
         match entry {
             Entry::Group(group) => {
@@ -93,7 +94,8 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn read(&mut self, file: &Source) -> Result<(), Error> {
         for (at, text) in file.lines() {
-            let (depth, place) = (self.files.len() - 1, self.files[self.files.len() - 1]);
+            let depth = self.files.len() - 1;
+            let place = self.files[self.files.len() - 1];
             match (syntax::parse_line(text), place) {
                 _ if text == BEGIN_INCLUDE && file.is_embedded() => {
                     self.files.push(if place == Place::Skipped { place } else { Place::Start });
@@ -164,7 +166,8 @@ impl Reader<'_> {
 }
 
 fn apply(analysis: &mut Analysis, spelling: &str, value: Option<String>, at: &Location) {
-    let (product, release) = (analysis.product, analysis.launch.release);
+    let product = analysis.product;
+    let release = analysis.launch.release;
     let Name { key, kind, modifier, is_loose } = Name::resolve(product, release, spelling);
     let is_absent = kind.is_none() || release.is_some_and(|release| !release.has(&key));
     if kind.is_none() && !is_of_plugin(&key) && !is_loose && !loads_plugins(analysis) {

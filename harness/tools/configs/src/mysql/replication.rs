@@ -91,7 +91,8 @@ fn source(analysis: &mut Analysis) {
         let advice = "Use semisynchronous replication with a long timeout, or a cluster of three members";
         return analysis.report(Violates(Failover), &format!("rpl_semi_sync_{role}_enabled"), message, advice);
     };
-    let (enabled, timeout) = (format!("{prefix}_enabled"), format!("{prefix}_timeout"));
+    let enabled = format!("{prefix}_enabled");
+    let timeout = format!("{prefix}_timeout");
     let advice = "Let commits wait for at least an hour, and run two replicas";
     let waited = analysis.get_or(&timeout, 10_000_u64);
     if waited < LONG_WAIT_MS {

@@ -47,7 +47,8 @@ pub(crate) fn parse_line(line: &str) -> Entry<'_> {
 }
 
 fn without_comment(line: &str) -> &str {
-    let (mut quote, mut is_escaped) = (None, false);
+    let mut quote = None;
+    let mut is_escaped = false;
     for (at, c) in line.char_indices() {
         match c {
             '\'' | '"' if !is_escaped && quote.is_none() => quote = Some(c),
@@ -62,7 +63,8 @@ fn without_comment(line: &str) -> &str {
 
 fn unquote(value: &str) -> String {
     let inner = ['"', '\''].iter().find_map(|quote| value.strip_prefix(*quote)?.strip_suffix(*quote));
-    let (mut chars, mut text) = (inner.unwrap_or(value).chars(), String::new());
+    let mut chars = inner.unwrap_or(value).chars();
+    let mut text = String::new();
     while let Some(c) = chars.next() {
         match (c == '\\').then(|| chars.next()).flatten() {
             None => text.push(c),

@@ -37,7 +37,8 @@ fn concerns(edit: &Edit, server: &Analysis) -> bool {
 impl Patch {
     /// The edits as a diff for `patch -p1` and `git apply`. The error names an edit that has no safe textual form.
     pub fn diff(&self, inputs: &[Input]) -> Result<String, String> {
-        let (mut overlay, mut variable_files) = (Overlay::new(), Vec::new());
+        let mut overlay = Overlay::new();
+        let mut variable_files = Vec::new();
         let first = read_all(inputs, &overlay).ok_or("the input has changed")?;
         if first.iter().any(|server| server.launch.is_running) {
             return Err("a listing is not a file that the server reads; apply the printed steps".into());
@@ -108,7 +109,8 @@ struct Proposal {
 /// The texts that may carry out a step. A value that comes from a variable is changed where that is defined.
 fn proposals(inputs: &[Input], overlay: &Overlay, step: &[&Edit]) -> Vec<Proposal> {
     let current = |path: &Path| overlay.get(path).cloned().or_else(|| original(inputs, path));
-    let (edit, mut all) = (step[0], Vec::new());
+    let edit = step[0];
+    let mut all = Vec::new();
     let place = Location { file: edit.file.as_path().into(), line: edit.line.unwrap_or(0) };
     let mut variables = variables_at(inputs, &place);
     variables.sort_by_key(|variable| variable.name != edit.setting);

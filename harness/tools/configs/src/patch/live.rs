@@ -6,7 +6,8 @@ use crate::patroni::PARAMETER;
 use crate::{Analysis, Product};
 
 pub(super) fn steps(analysis: &Analysis, edits: &[Edit]) -> Vec<String> {
-    let (mut moves, mut settings) = (false, Vec::<&Edit>::new());
+    let mut moves = false;
+    let mut settings = Vec::<&Edit>::new();
     for edit in edits {
         moves |= edit.remedy.is_directory();
         if !edit.remedy.is_directory() && settings.iter().all(|other| other.setting != edit.setting) {
@@ -69,7 +70,8 @@ fn redis(analysis: &Analysis, edits: &[&Edit]) -> Vec<String> {
 
 fn mysql(analysis: &Analysis, edits: &[&Edit]) -> Vec<String> {
     const DYNAMIC: [&str; 3] = ["innodb_flush_log_at_trx_commit", "sync_binlog", "default_storage_engine"];
-    let (client, is_dynamic) = (analysis.product.id(), |remedy: &Remedy| DYNAMIC.contains(&remedy.name));
+    let client = analysis.product.id();
+    let is_dynamic = |remedy: &Remedy| DYNAMIC.contains(&remedy.name);
     let set = |Remedy { name, value }| format!("{client} -e 'SET GLOBAL {name} = {value}'");
     let mut steps = vec!["# On every server:".to_owned()];
     steps.extend(edits.iter().map(|edit| edit.remedy).filter(is_dynamic).map(set));

@@ -85,7 +85,8 @@ impl Patch {
         if !analysis.deployments.is_empty() {
             return Patch::of_deployments(analysis, &broken);
         }
-        let (mut fixed, mut unfixed) = (Vec::new(), Vec::new());
+        let mut fixed = Vec::new();
+        let mut unfixed = Vec::new();
         for guarantee in broken {
             let (patched, _) = apply(analysis, &[guarantee]);
             // A name alone gives a replica set no second member.
@@ -158,7 +159,8 @@ fn obstacle(product: Product, guarantee: Guarantee, finding: &Finding) -> String
 
 /// Edits the settings of every server until no finding on `guarantees` has a remedy.
 fn apply(original: &Analysis, guarantees: &[Guarantee]) -> (Analysis, Vec<Edit>) {
-    let (mut patched, mut edits) = (original.clone(), Vec::new());
+    let mut patched = original.clone();
+    let mut edits = Vec::new();
     for node in &mut patched.nodes {
         let (edited, own) = apply(node, guarantees);
         *node = edited;
@@ -237,7 +239,8 @@ fn edit_for(analysis: &Analysis, finding: &Finding) -> Option<Edit> {
     if current.is_some_and(|(_, setting)| setting.value == remedy.canonical()) {
         return None;
     }
-    let (at, launch) = (finding.location.as_ref(), &analysis.launch);
+    let at = finding.location.as_ref();
+    let launch = &analysis.launch;
     let (spelling, place) = match (at, &launch.additions) {
         (Some(at), _) => (launch.spellings.get(&(at.clone(), finding.setting.to_lowercase())).cloned(), Some(at)),
         (None, Additions::File) => (None, None),

@@ -77,13 +77,15 @@ fn ends(text: &str, start: usize, word: &str) -> Vec<usize> {
 }
 
 fn add_lines(text: &str, at: usize, prefix: &str, lines: &[&str]) -> Change {
-    let (end, newline) = (line_at(text, at).end, if text.contains("\r\n") { "\r\n" } else { "\n" });
+    let end = line_at(text, at).end;
+    let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
     (end..end, lines.iter().flat_map(|line| [newline, prefix, line]).collect())
 }
 
 fn replace_value(text: &str, start: usize, edit: &Edit) -> Vec<Change> {
     let name = edit.text.trim_start_matches('-').split(['=', ' ', ':']).next().unwrap_or_default();
-    let (value, mut changes) = (edit.remedy.value, Vec::new());
+    let value = edit.remedy.value;
+    let mut changes = Vec::new();
     let skip = |at: usize| {
         text.len() - text[at..].trim_start_matches(|c: char| c.is_whitespace() || "=:,\"'-\\".contains(c)).len()
     };
@@ -130,7 +132,8 @@ fn quoted(flags: &[&str]) -> Vec<String> {
 }
 
 fn add_arguments(text: &str, start: usize, last: &str, flags: &[&str]) -> Vec<Change> {
-    let (items, mut changes) = (quoted(flags), Vec::new());
+    let items = quoted(flags);
+    let mut changes = Vec::new();
     let inline = |quote: &str| -> String {
         words(flags)
             .iter()

@@ -31,7 +31,8 @@ pub(crate) fn check(joined: &mut Analysis, nodes: &[&Analysis]) {
         let Some(highest) = primary.or(nodes.iter().max_by_key(|node| limit(node))) else { return };
         for node in nodes.iter().filter(|node| limit(node) < limit(highest) && node.value("hot_standby") != Some("off"))
         {
-            let (own, other) = (node.name(), highest.name());
+            let own = node.name();
+            let other = highest.name();
             let message = format!(
                 "{own} stops as a standby of {other}, because its {key} is lower ({} < {})",
                 limit(node),

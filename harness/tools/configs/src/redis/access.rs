@@ -53,7 +53,9 @@ fn refusal(server: &Analysis, user: Option<&str>, password: Option<&str>, comman
     // A client without a password does not log in at all.
     let user = password.and(user).unwrap_or("default");
     let Some(rules) = acl_rules(server, user) else { return Some(format!("has no user {}", quote(user))) };
-    let (mut enabled, mut open, mut matches) = (false, false, false);
+    let mut enabled = false;
+    let mut open = false;
+    let mut matches = false;
     for rule in &rules {
         match rule.to_ascii_lowercase().as_str() {
             "on" => enabled = true,
@@ -104,7 +106,8 @@ pub(super) fn check_replication(analysis: &mut Analysis, replica: &Analysis, pri
     for key in ["requirepass", "primaryauth", "primaryuser", "user", "rename-command"] {
         analysis.get(key);
     }
-    let (user, password) = (nonempty(replica, "primaryuser"), nonempty(replica, "primaryauth"));
+    let user = nonempty(replica, "primaryuser");
+    let password = nonempty(replica, "primaryauth");
     // A server without a password answers a replica's AUTH with an error.
     let is_open = ["requirepass", "user", "aclfile"].iter().all(|key| nonempty(primary, key).is_none());
     let needless = (is_given && is_open && user.is_none() && password.is_some()).then(|| "has no password".into());
@@ -144,7 +147,8 @@ fn check_sentinel(joined: &mut Analysis, sentinel: &Analysis, name: &str, server
     joined.get(&user_key);
     let key =
         if joined.get(&password_key).is_some() { password_key.clone() } else { format!("sentinel monitor {name}") };
-    let (user, password) = (nonempty(sentinel, &user_key), nonempty(sentinel, &password_key));
+    let user = nonempty(sentinel, &user_key);
+    let password = nonempty(sentinel, &password_key);
     if let Some(reason) = refusal(server, user, password, &SENTINEL_COMMANDS) {
         let message =
             format!("Sentinel cannot fail over {}: a server with {} {reason}", quote(name), server.file_name());

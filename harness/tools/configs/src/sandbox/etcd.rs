@@ -72,7 +72,8 @@ pub(super) fn deploy(
             "write": {"request": "POST /v3/kv/put", "body": r#"{"key": "{key:base64}", "value": "{value:base64}"}"#},
         }},
     });
-    let (mut overrides, mut substitutes) = (Overrides::default(), Substitutes::default());
+    let mut overrides = Overrides::default();
+    let mut substitutes = Substitutes::default();
     // A founding member and one that joined later need not have the same token.
     let compares_tokens = own.iter().all(|file| value(file, "initial-cluster-state") != Some("existing"));
     for (name, file) in names.iter().zip(&own) {
@@ -196,7 +197,8 @@ fn member_settings(
 
 /// Renders a configuration file, in which the TLS flags are nested.
 fn yaml(settings: &Map<String, Value>) -> String {
-    let (mut text, mut sections) = (String::new(), [String::new(), String::new()]);
+    let mut text = String::new();
+    let mut sections = [String::new(), String::new()];
     for (key, value) in settings {
         match (key.ends_with("-file"), key.strip_prefix("peer-")) {
             (true, Some(key)) => sections[1] += &format!("  {key}: {value}\n"),

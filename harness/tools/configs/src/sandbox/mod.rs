@@ -123,7 +123,8 @@ pub fn deploy(analysis: &Analysis, nodes: Option<usize>, programs: &Programs) ->
     };
     let deployment = build(analysis, nodes, programs)?;
     if deployment.failover_window > MAX_FAILOVER_WINDOW {
-        let (window, limit) = (deployment.failover_window.as_secs(), MAX_FAILOVER_WINDOW.as_secs());
+        let window = deployment.failover_window.as_secs();
+        let limit = MAX_FAILOVER_WINDOW.as_secs();
         let message = format!("a failover can take {window} s with these timeouts; --run waits for at most {limit} s");
         return Err(unsupported(analysis, &deployment.availability_advice.0, &message));
     }

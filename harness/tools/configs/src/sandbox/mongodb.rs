@@ -25,12 +25,15 @@ pub(super) fn deploy(
     nodes: Option<usize>,
     programs: &Programs,
 ) -> Result<Deployment, DeployError> {
-    let (files, is_set) = (node_files(analysis), set_name(analysis).is_some());
+    let files = node_files(analysis);
+    let is_set = set_name(analysis).is_some();
     let replicas = analysis.launch.workload.as_ref().and_then(|workload| workload.replicas);
     let stated = if is_set { Some(files.len()).filter(|count| *count > 1).or(replicas) } else { Some(1) };
     let count = node_count(stated, nodes)?;
-    let (names, program) = (node_names(count), programs.find("mongod", "install MongoDB, and add it to PATH")?);
-    let (mut overrides, mut texts) = (Overrides::default(), Map::new());
+    let names = node_names(count);
+    let program = programs.find("mongod", "install MongoDB, and add it to PATH")?;
+    let mut overrides = Overrides::default();
+    let mut texts = Map::new();
     for (index, node) in names.iter().enumerate() {
         let (text, own) = render(files[index.min(files.len() - 1)], is_set);
         texts.insert(format!("mongod-{node}.conf"), text.into());
@@ -72,9 +75,12 @@ pub(super) fn deploy(
 
 /// One server's file, with the settings that name nothing outside it.
 fn render(file: &Analysis, is_set: bool) -> (String, Overrides) {
-    let (mut text, mut parameters, mut overrides) = (String::new(), String::new(), Overrides::default());
+    let mut text = String::new();
+    let mut parameters = String::new();
+    let mut overrides = Overrides::default();
     for (key, setting) in &file.settings {
-        let (value, kind) = (setting.value.as_str(), OPTIONS.get(key).map(|(_, kind)| kind));
+        let value = setting.value.as_str();
+        let kind = OPTIONS.get(key).map(|(_, kind)| kind);
         let is_copied = is_plain(key, "._") && is_plain(value, "_-,.") && is_accounted("mongodb sandbox", key, value);
         match key.strip_prefix(PARAMETER) {
             _ if key == "--nojournal" && value == "on" => text += "storage.journal.enabled: false\n",

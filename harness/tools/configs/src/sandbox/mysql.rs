@@ -77,9 +77,11 @@ pub(super) fn deploy(
 
 /// The option file, with the options that name nothing outside the server.
 fn options(file: &Analysis) -> (String, Overrides) {
-    let (mut text, mut overrides) = (String::from("[mysqld]\n"), Overrides::default());
+    let mut text = String::from("[mysqld]\n");
+    let mut overrides = Overrides::default();
     for (key, setting) in &file.settings {
-        let (value, kind) = (setting.value.as_str(), OPTIONS.get(key).map(|(_, kind)| kind));
+        let value = setting.value.as_str();
+        let kind = OPTIONS.get(key).map(|(_, kind)| kind);
         let is_inert = kind.is_some() && (value.is_empty() || is_plain(value, "_-+,.:"));
         match &**key {
             "log_bin" if value == "off" => text += "skip_log_bin\n",

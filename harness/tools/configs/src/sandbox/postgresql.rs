@@ -178,7 +178,8 @@ pub(super) fn deploy(
 
 /// The `postgresql.conf` of one server.
 fn render(file: &Analysis, tls: bool, all: &mut Overrides) -> String {
-    let (mut text, mut overrides) = (String::new(), Overrides::default());
+    let mut text = String::new();
+    let mut overrides = Overrides::default();
     for (key, setting) in &file.settings {
         if is_harmless(key, &setting.value) {
             // An escaped brace cannot start a placeholder.

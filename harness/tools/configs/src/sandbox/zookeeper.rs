@@ -31,7 +31,10 @@ pub(super) fn deploy(
     let servers: BTreeMap<_, _> = files.iter().rev().flat_map(|file| servers(file)).collect();
     let nodes = node_count(Some(servers.len().max(1)), nodes)?;
     let names = node_names(nodes);
-    let (mut voters, mut prepare, mut hosts, mut members) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut voters = Vec::new();
+    let mut prepare = Vec::new();
+    let mut hosts = Vec::new();
+    let mut members = Vec::new();
     for ((id, votes), node) in servers.iter().zip(&names) {
         members
             .push((format!("server.{id}"), format!("{{{node}}}:2888:3888{}", if *votes { "" } else { ":observer" })));
@@ -41,7 +44,8 @@ pub(super) fn deploy(
         hosts.push((node.clone(), member.and_then(|member| member.host.clone())));
     }
     // The ID of a server is not in its file, so the files go to the servers in order.
-    let (mut overrides, mut texts) = (Overrides::default(), Map::new());
+    let mut overrides = Overrides::default();
+    let mut texts = Map::new();
     for (index, node) in names.iter().enumerate() {
         let file = files[index.min(files.len() - 1)];
         let (text, mut own) = render(file, &members);
@@ -111,7 +115,8 @@ fn uses_tls(file: &Analysis) -> bool {
 
 /// The `zoo.cfg` of one server, with the lines of `members`.
 fn render(file: &Analysis, members: &[(String, String)]) -> (String, Overrides) {
-    let (mut text, mut overrides) = (String::new(), Overrides::default());
+    let mut text = String::new();
+    let mut overrides = Overrides::default();
     for (key, setting) in &file.settings {
         // SASL between servers needs a JAAS file, which only the command line names.
         let is_sasl = key.starts_with("quorum.auth.") && setting.value == "on";

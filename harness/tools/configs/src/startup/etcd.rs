@@ -17,7 +17,8 @@ use crate::{Analysis, Product};
 const IDENTITY: [&str; 3] = ["name", "initial-cluster", "initial-advertise-peer-urls"];
 
 pub(super) fn entries(analysis: &Analysis, stand_ins: &mut StandIns<'_>) -> io::Result<Vec<Entry>> {
-    let (is_yaml, mut entries) = (!is_environment(analysis), Vec::new());
+    let is_yaml = !is_environment(analysis);
+    let mut entries = Vec::new();
     let urls = |urls: &[Url], prefix: &str, stand_ins: &mut StandIns<'_>| {
         urls.iter()
             .map(|url| prefix.to_owned() + &url.with_host(|host| stand_ins.host(host)))
@@ -26,7 +27,8 @@ pub(super) fn entries(analysis: &Analysis, stand_ins: &mut StandIns<'_>) -> io::
     };
     let has_unresolved_urls = analysis.settings.keys().any(|key| key.starts_with('$') && key.ends_with("-urls"));
     for (marked, setting) in &analysis.settings {
-        let (key, text) = (marked.trim_start_matches('$'), setting.value.as_str());
+        let key = marked.trim_start_matches('$');
+        let text = setting.value.as_str();
         let kind = SETTINGS.get(key.rsplit('.').next().unwrap_or(key)).map(|(_, kind)| kind);
         // These sections exist only in YAML.
         let kind = kind.filter(|_| !key.ends_with("-transport-security"));

@@ -149,7 +149,8 @@ impl InstalledServers {
 
     /// The programs that run a configuration. The error says that the release which it deploys is not installed.
     pub fn into_programs(mut self, analysis: &Analysis) -> Result<Programs, String> {
-        let (product, names) = (analysis.product, steps(analysis.product).0);
+        let product = analysis.product;
+        let names = steps(analysis.product).0;
         let server = match analysis.launch.release {
             Some(release) => Some(Server::of_release(&self.programs, product, names, release).ok_or_else(|| {
                 format!("the input deploys {release}, which is not installed; add its programs to PATH")
@@ -180,7 +181,8 @@ impl InstalledServers {
         if is_rejected || analysis.launch.is_running || is_partial {
             return;
         }
-        let (product, (names, ..)) = (analysis.product, steps(analysis.product));
+        let product = analysis.product;
+        let (names, ..) = steps(analysis.product);
         let names: Vec<_> = names.iter().copied().filter(|name| is_asked(name)).collect();
         let deployed = analysis.launch.release.and_then(|one| Server::of_release(&self.programs, product, &names, one));
         let servers: Vec<_> = match deployed {
@@ -202,7 +204,8 @@ impl InstalledServers {
     }
 
     fn answer(&self, analysis: &Analysis, server: Server) -> io::Result<Answer> {
-        let (product, (_, entries, start)) = (analysis.product, steps(analysis.product));
+        let product = analysis.product;
+        let (_, entries, start) = steps(analysis.product);
         let scratch = tempfile::tempdir()?;
         let trial = Trial { servers: self, program: &server.program.clone(), product, directory: scratch.path() };
         let mut entries = entries(analysis, &mut StandIns::new(scratch.path()))?;

@@ -29,7 +29,8 @@ pub(super) fn entries(analysis: &Analysis, stand_ins: &mut StandIns<'_>) -> io::
                 Some(text) if text.contains('/') => format!("={}", stand_ins.value(Shape::File, text)?),
                 Some(_) => continue,
             };
-            let (name, at) = (directive.name.clone(), Some(directive.at.clone()));
+            let name = directive.name.clone();
+            let at = Some(directive.at.clone());
             entries.push(Entry { name, value, at, objection: Objection::Name });
         }
     }

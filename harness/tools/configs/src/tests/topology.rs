@@ -91,7 +91,8 @@ fn standbys_are_assumed_to_be_elsewhere_until_the_files_name_their_hosts() {
 #[test]
 fn replicas_and_sentinels_need_logins_commands_and_a_quorum() {
     let peers = "sentinel known-sentinel m 10.0.0.2 1 a\nsentinel known-sentinel m 10.0.0.3 1 b";
-    let (login, auth) = ("requirepass s3cret\nmasterauth s3cret", "sentinel auth-pass m s3cret");
+    let login = "requirepass s3cret\nmasterauth s3cret";
+    let auth = "sentinel auth-pass m s3cret";
     let acl = "user default off\nuser r on >s3cret +psync +replconf +ping\nmasteruser r\nmasterauth s3cret";
     for (server, quorum, sentinel, expected) in [
         (login, 2, auth, ""),

@@ -110,7 +110,8 @@ fn describe_doubt(report: &Report) -> String {
 fn outage(acknowledged: &[Duration], start: Duration, window: Duration) -> Option<Duration> {
     /// The end of the window is left out, because the nodes may already be restarting.
     const MARGIN: Duration = Duration::from_millis(500);
-    let (mut previous, mut longest) = (start, Duration::ZERO);
+    let mut previous = start;
+    let mut longest = Duration::ZERO;
     for &time in acknowledged.iter().filter(|time| **time >= start && **time + MARGIN < start + window) {
         longest = longest.max(time - previous);
         previous = time;

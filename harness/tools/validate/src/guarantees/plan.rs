@@ -107,7 +107,8 @@ impl<'a> TestPlan<'a> {
             let reason = required.iter().find_map(|check| experiments_of(check).err()).unwrap_or_default();
             return Err(Failure::Usage(format!("--guarantee: no selected guarantee can be tested: {reason}")));
         }
-        let (experiments, scenarios) = (experiments.into_iter().collect(), Vec::new());
+        let experiments = experiments.into_iter().collect();
+        let scenarios = Vec::new();
         let mut plan = TestPlan { engine, analysis, deployment, options, variant, required, experiments, scenarios };
         plan.scenarios = plan.experiments.iter().map(|one| plan.scenario(*one, 0)).collect::<Result<_, _>>()?;
         Ok(plan)
@@ -176,7 +177,8 @@ impl<'a> TestPlan<'a> {
             pending.extend((done..total(index, evidence)).map(|repetition| (experiment, repetition)));
         }
         let scenarios = pending.iter().map(|(experiment, repetition)| self.scenario(*experiment, *repetition));
-        let (earlier, window) = (evidence.runs.len(), self.deployment.failover_window);
+        let earlier = evidence.runs.len();
+        let window = self.deployment.failover_window;
         let runs = runner.run_once(&scenarios.collect::<Result<Vec<_>, _>>()?, &mut |index, history, results| {
             let run = earlier + index;
             evidence.measurements.push(Measurement::new(pending[index].0, run, history, results, window));

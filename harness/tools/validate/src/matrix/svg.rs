@@ -13,7 +13,8 @@ pub fn svg(axes: &[Axis], labels: &[&str]) -> String {
     const CELL_HEIGHT: usize = 34;
     const LABEL_WIDTH: usize = 260;
     let columns = axes.last().map_or(1, |axis| axis.values.len());
-    let (width, height) = (LABEL_WIDTH + columns * CELL_WIDTH + 10, (labels.len() / columns + 1) * CELL_HEIGHT + 10);
+    let width = LABEL_WIDTH + columns * CELL_WIDTH + 10;
+    let height = (labels.len() / columns + 1) * CELL_HEIGHT + 10;
     let mut text = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" font-family=\"system-ui, sans-serif\" font-size=\"13\">\n"
     );
@@ -27,7 +28,8 @@ pub fn svg(axes: &[Axis], labels: &[&str]) -> String {
     }
     let mut rects = String::new();
     for (at, label) in labels.iter().enumerate() {
-        let (x, y) = (LABEL_WIDTH + at % columns * CELL_WIDTH, (at / columns + 1) * CELL_HEIGHT);
+        let x = LABEL_WIDTH + at % columns * CELL_WIDTH;
+        let y = (at / columns + 1) * CELL_HEIGHT;
         let fill = match *label {
             "safe" => "#12805c",
             "unsafe" => "#c0262d",

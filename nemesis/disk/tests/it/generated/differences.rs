@@ -28,7 +28,9 @@ const STALE_LENGTH: &str = "length after a partial sync";
 /// The first difference in the results of the steps, if any.
 fn compare_results(kind: Kind, ours: &Outcome, theirs: &Outcome) -> Result<Option<&'static str>, String> {
     // On ext4, a refused allocation may take effect in part, and a refused write frees the space beyond the end.
-    let (mut is_full, mut is_reserved, mut is_uncertain) = (false, false, kind != EXT4 || theirs.has_spare_blocks);
+    let mut is_full = false;
+    let mut is_reserved = false;
+    let mut is_uncertain = kind != EXT4 || theirs.has_spare_blocks;
     let mut has_failed = false;
     for ((step, our), (_, their)) in ours.results.iter().zip(&theirs.results) {
         has_failed |= matches!(step, Step::Failing(_));
@@ -59,7 +61,9 @@ pub(super) fn compare(kind: Kind, model: Model, ours: &Outcome, theirs: &Outcome
         return Ok(label);
     }
     let has = |is_wanted: fn(&(Step, i64)) -> bool| ours.results.iter().any(is_wanted);
-    let (our_state, their_state, reference) = (ours.survivors()?, theirs.survivors()?, &theirs.reference);
+    let our_state = ours.survivors()?;
+    let their_state = theirs.survivors()?;
+    let reference = &theirs.reference;
     if let Err(problem) = theirs.check(kind == EXT4) {
         let is_cut_off =
             |part: &&Part| matches!(part, Part::Cell(id, at) if *at >= their_state.value(&Part::Length(*id)));

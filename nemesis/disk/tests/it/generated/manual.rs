@@ -48,7 +48,8 @@ fn steps(phrase: &str) -> Vec<Step> {
 }
 
 pub(crate) fn the_manual_describes_both_models_and_ext4_as_root() {
-    let (interpreter, manual) = (Interpreter::compile(), text());
+    let interpreter = Interpreter::compile();
+    let manual = text();
     let mut real = RealFileSystem::new(interpreter.scratch(), EXT4);
     let table = manual.lines().skip_while(|line| !line.starts_with("| change | followed by")).skip(2);
     let rows: Vec<&str> = table.take_while(|line| !line.is_empty()).collect();

@@ -82,7 +82,8 @@ pub(crate) fn the_disk_matches_real_file_systems_as_root() {
     let interpreter = Interpreter::compile();
     let mut file_systems = [EXT4, XFS, BTRFS].map(|kind| (kind, RealFileSystem::new(interpreter.scratch(), kind)));
     let run = |steps: &[Step], model| interpreter.run_on_disk(steps, model, PowerCut::default(), false);
-    let (mut counts, mut failures) = (BTreeMap::<_, usize>::new(), 0);
+    let mut counts = BTreeMap::<_, usize>::new();
+    let mut failures = 0;
     for seed in seeds().chain(RARE_SEEDS) {
         let steps = generate(Seed(seed));
         let posix = run(&steps, Model::Posix);

@@ -66,7 +66,8 @@ impl Device {
 
     /// The blocks of the image that are not zero, with their offsets.
     fn save(&self) -> Vec<(u64, Vec<u8>)> {
-        let (mut blocks, mut end) = (Vec::new(), 0);
+        let mut blocks = Vec::new();
+        let mut end = 0;
         while let Ok(start) = lseek(&self.image, end, Whence::SeekData) {
             end = lseek(&self.image, start, Whence::SeekHole).unwrap();
             let mut data = vec![0; (end - start) as usize];

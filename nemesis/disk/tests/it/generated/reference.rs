@@ -110,7 +110,8 @@ impl Reference {
     /// Adds a step with the result that `steps.c` printed.
     pub(super) fn record(&mut self, step: &Step, result: i64) {
         let before = self.states.last().cloned().unwrap_or_default();
-        let (mut state, time) = (before.clone(), self.states.len());
+        let mut state = before.clone();
+        let time = self.states.len();
         let (step, is_failing) = if let Step::Failing(step) = step { (&**step, true) } else { (step, false) };
         if let Step::Open(slot, ..) | Step::Close(slot) = step {
             self.slots.remove(slot);
@@ -203,7 +204,8 @@ impl Reference {
             Step::Remove(path) => self.unlinked.extend(state.entries.remove(&state.entry(path))),
             Step::Link(from, to) => drop(state.entries.insert(state.entry(to), state.id(from))),
             Step::Rename(from, to) if state.id(from) != state.id(to) => {
-                let (to, moved) = (state.entry(to), state.entries.remove(&state.entry(from))?);
+                let to = state.entry(to);
+                let moved = state.entries.remove(&state.entry(from))?;
                 self.unlinked.extend(state.entries.insert(to, moved));
             }
             Step::Exchange(a, b) => {
@@ -216,7 +218,8 @@ impl Reference {
 
     /// The times since its last sync at which a part had the value that a power loss left.
     fn times(&self, part: &Part, left: &State) -> impl Iterator<Item = usize> {
-        let (value, since) = (left.value(part), self.synced[part]);
+        let value = left.value(part);
+        let since = self.synced[part];
         (since..self.states.len()).filter(move |time| {
             let now = self.states[*time].value(part);
             // A file grows page by page.

@@ -95,14 +95,18 @@ const DIRECTORIES: [Path; 7] = ["d", "d", "e", "e", "f", "d/e", "e/d"];
 /// Up to 24 steps. A sequence favours either names or contents, and two in five have a fault.
 pub(crate) fn generate(seed: Seed) -> Vec<Step> {
     let setting = |topic, bound| seed.derive("settings").decide(&[topic]).below(bound) as usize;
-    let (length, name_share, fault) = (4 + setting(0, 21), [10, 30, 70][setting(1, 3)], setting(2, 5));
+    let length = 4 + setting(0, 21);
+    let name_share = [10, 30, 70][setting(1, 3)];
+    let fault = setting(2, 5);
     let mut steps = Vec::new();
     while steps.len() < length {
         let number = steps.len();
         let below = |topic, bound: usize| seed.decide(&[number as u64, topic]).below(bound as u64) as usize;
         let file = |topic| FILES[below(topic, FILES.len())];
         let directory = |topic| DIRECTORIES[below(topic, DIRECTORIES.len())];
-        let (slot, id, value) = (below(0, 4), 10 + number, b'a' + number as u8);
+        let slot = below(0, 4);
+        let id = 10 + number;
+        let value = b'a' + number as u8;
         let unit = [1, 1, SECTOR, PAGE][below(1, 4)];
         let start = below(2, 4 * PAGE) / unit * unit;
         let range = start..start + (1 + below(3, [6, 2 * PAGE][below(4, 2)])).next_multiple_of(unit);

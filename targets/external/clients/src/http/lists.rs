@@ -36,7 +36,8 @@ impl Http {
         saved: &Saved,
         first: Reply,
     ) -> Result<Success, Failure> {
-        let (template, uri) = (call.template(call.op)?, first.uri.to_string());
+        let template = call.template(call.op)?;
+        let uri = first.uri.to_string();
         let mut pass = self.read_pages(call, saved, first).await?;
         let mut is_stable = pass.pages == 1;
         for _ in 1..MAX_PASSES {
@@ -70,7 +71,8 @@ impl Http {
         mut reply: Reply,
     ) -> Result<Pass, Failure> {
         let template = call.template(call.op)?;
-        let (mut elements, mut previous) = (Vec::new(), Value::Nil);
+        let mut elements = Vec::new();
+        let mut previous = Value::Nil;
         let mut visited = BTreeSet::new();
         for number in 1..=MAX_PAGES {
             call.page_read.notify_one();

@@ -84,11 +84,15 @@ impl Session for Http {
         if call.is_ping() {
             return self.ping(call).await;
         }
-        let (op, template) = (call.op, call.template(call.op)?);
+        let op = call.op;
+        let template = call.template(call.op)?;
         let saved = self.run_steps(call).await?;
-        let (has_effects, path) = (call.may_take_effect, call.redirect.as_ref().and_then(|to| to.path.clone()));
+        let has_effects = call.may_take_effect;
+        let path = call.redirect.as_ref().and_then(|to| to.path.clone());
         let reply = self.exchange(call, template, &saved, path.as_deref(), true).await?;
-        let (head, status, body) = (&reply.head, reply.head.status.as_u16(), &reply.body);
+        let head = &reply.head;
+        let status = reply.head.status.as_u16();
+        let body = &reply.body;
         if !template.fields.is_empty() {
             call.fields = template.fields.extract(&from_exact_json(body).unwrap_or_default());
         }
@@ -108,7 +112,8 @@ impl Session for Http {
     }
 
     async fn subscribe(mut self, call: &mut Call<'_, Request>) -> Result<Subscription, Failure> {
-        let (template, saved) = (call.template(call.op)?, self.run_steps(call).await?);
+        let template = call.template(call.op)?;
+        let saved = self.run_steps(call).await?;
         let (head, body) = self.send(call, template, &saved, None, true).await?.1.into_parts();
         let status = head.status.as_u16();
         call.log_reply(status);
@@ -188,7 +193,8 @@ impl Http {
         }
         if self.has_sent && self.sender.ready().await.is_err() {
             let (address, nodes, tls) = &self.server;
-            let (address, tls) = (*address, tls.as_ref());
+            let address = *address;
+            let tls = tls.as_ref();
             let endpoint = Endpoint { node: 0, address, nodes, login: "", tls, sentinel: None, keepalive: false };
             *self = Http::open(&endpoint).await?;
         }

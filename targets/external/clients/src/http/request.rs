@@ -39,7 +39,8 @@ pub(crate) struct Request {
 impl Request {
     /// Validates the options of one operation.
     pub(crate) fn parse(function: Function, options: &Opts, invalid: Invalid<'_>) -> Result<Request, OptionError> {
-        let (mut before, mut saved) = (Vec::new(), Vec::new());
+        let mut before = Vec::new();
+        let mut saved = Vec::new();
         for (index, step) in options.list("before").iter().enumerate() {
             let invalid = |option: &str, reason| invalid(&format!("before.{index}.{option}"), reason);
             before.push(Step::parse(step, &mut saved, &invalid)?);

@@ -73,7 +73,8 @@ impl ResponseRules {
         };
         let absent = options.words("absent");
         let statuses = absent.iter().filter(|word| *word != "missing").map(|word| status("absent", word));
-        let (value, accounts) = (location("value")?, pointer(options, "accounts", invalid)?);
+        let value = location("value")?;
+        let accounts = pointer(options, "accounts", invalid)?;
         let has_wildcard = |pointer: &Option<String>| pointer.as_deref().and_then(split_at_wildcard).is_some();
         if accounts.is_some() && !(has_wildcard(&accounts) && has_wildcard(&value)) {
             let problem = invalid("accounts", "this pointer and `value` must both contain `*`".into());
@@ -178,7 +179,8 @@ impl ResponseRules {
 
 /// Each account with its balance.
 fn pairs(accounts: Option<&Json>, balances: &Json) -> Option<Json> {
-    let (accounts, balances) = (accounts?.as_array()?, balances.as_array()?);
+    let accounts = accounts?.as_array()?;
+    let balances = balances.as_array()?;
     let pairs = accounts.iter().zip(balances).map(|(account, balance)| vec![account.clone(), balance.clone()]);
     (accounts.len() == balances.len()).then(|| pairs.collect())
 }
@@ -228,10 +230,13 @@ mod tests {
             ..ResponseRules::default()
         };
         let op = |name: &str| Op::on(Function::named(name), "k", 1);
-        let (read, whole, bare) = (rules(Some("/n/0/v"), None), rules(Some(BODY), Some(BODY)), rules(None, None));
-        let (etcd, flagged) =
-            (ResponseRules { missing: true, base64: true, ..read.clone() }, rules(None, Some("/done")));
-        let (fail, info) = (Err(true), Err(false));
+        let read = rules(Some("/n/0/v"), None);
+        let whole = rules(Some(BODY), Some(BODY));
+        let bare = rules(None, None);
+        let etcd = ResponseRules { missing: true, base64: true, ..read.clone() };
+        let flagged = rules(None, Some("/done"));
+        let fail = Err(true);
+        let info = Err(false);
         for (name, rules, status, body, expected) in [
             ("read", &read, 200, r#"{"n": [{"v": 3}]}"#, Ok("3")),
             ("read", &read, 200, r#"{"n": [{"v": "3"}]}"#, Ok("3")),

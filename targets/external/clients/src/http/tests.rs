@@ -59,7 +59,8 @@ fn values_survive_json_tls_and_redirects() {
     let mut tls = certificates(folder.path());
     tls.names.push(tls.names[0].clone());
     let port = free_address().port();
-    let (n1, n2) = (store(folder.path(), 1, port), store(folder.path(), 2, port));
+    let n1 = store(folder.path(), 1, port);
+    let n2 = store(folder.path(), 2, port);
     let write = post(r#"{"to": {value}}"#, ResponseRules::default());
     let redirected = |status: &str| Request { headers: vec![("X-Redirect".into(), status.into())], ..write.clone() };
     let templates = [
@@ -101,7 +102,8 @@ fn values_survive_json_tls_and_redirects() {
 fn etcd_passes_the_table() {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start(|port| {
-        let (clients, peers) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 1));
+        let clients = format!("http://127.0.0.1:{port}");
+        let peers = format!("http://127.0.0.1:{}", port + 1);
         let mut command = Command::new("etcd");
         command.args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients]);
         command.args(["--listen-peer-urls", &peers, "--data-dir", "data"]).current_dir(folder.path());

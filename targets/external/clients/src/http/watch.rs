@@ -157,7 +157,8 @@ mod tests {
 
     #[test]
     fn a_deletion_is_an_event_without_a_value() {
-        let (events, revision) = (Some("/events".into()), Some("/kv/mod_revision".into()));
+        let events = Some("/events".into());
+        let revision = Some("/kv/mod_revision".into());
         let rules = EventRules { events, value: "/kv/value".into(), base64: true, revision, compacted: None };
         let line = r#"{"events": [{"type": "DELETE", "kv": {"key": "dzA=", "mod_revision": 7}}]}"#;
         assert_eq!(rules.message(line), Ok(Message { events: vec![(Some(7), Value::Nil)], compacted: None }));

@@ -207,7 +207,8 @@ impl<'a> Decoder<'a> {
 
 /// A finite decimal128, without rounding. A number that is not an integer becomes an EDN decimal.
 fn decimal(bits: u128) -> Option<Json> {
-    let (mut coefficient, biased) = (bits % (1 << COEFFICIENT_BITS), (bits >> COEFFICIENT_BITS) as i32 % (1 << 14));
+    let mut coefficient = bits % (1 << COEFFICIENT_BITS);
+    let biased = (bits >> COEFFICIENT_BITS) as i32 % (1 << 14);
     // Infinities, NaNs and non-canonical encodings begin with two set bits.
     let mut exponent = (biased >> 12 != 0b11).then_some(biased - DECIMAL_BIAS)?;
     while exponent < 0 && coefficient % 10 == 0 {

@@ -56,7 +56,8 @@ impl Template {
         render(command, &sample(), &json_content)
             .and_then(|text| check_mongodb_command(&text))
             .map_err(|reason| invalid("command", reason))?;
-        let (value, fields) = (pointer(options, "value", invalid)?, Fields::parse(options, invalid)?);
+        let value = pointer(options, "value", invalid)?;
+        let fields = Fields::parse(options, invalid)?;
         Ok(Template { command: command.to_string(), value, fields })
     }
 }

@@ -55,7 +55,8 @@ impl Account {
     /// Parses `user=me password='a b' database=test`.
     pub(crate) fn parse(login: &str) -> Result<Account, String> {
         const EXAMPLE: &str = "write it like `user=me password=secret database=test`";
-        let (mut account, mut rest) = (Account::default(), login.trim_start());
+        let mut account = Account::default();
+        let mut rest = login.trim_start();
         while !rest.is_empty() {
             let (name, after) = rest.split_once('=').ok_or_else(|| format!("`{rest}` has no `=`; {EXAMPLE}"))?;
             let (value, after) = match after.chars().next() {
@@ -131,7 +132,8 @@ pub(super) async fn log_in(stream: Stream, endpoint: &Endpoint<'_>) -> io::Resul
     let account = Account::parse(endpoint.login).map_err(io::Error::other)?;
     let mut packets = Packets { stream, sequence: 0 };
     let (offered, challenge) = parse_greeting(&packets.receive().await?)?;
-    let (tls, database) = (endpoint.tls.is_some(), !account.database.is_empty());
+    let tls = endpoint.tls.is_some();
+    let database = !account.database.is_empty();
     let capabilities = CAPABILITIES | if tls { SSL } else { 0 } | if database { CONNECT_WITH_DB } else { 0 };
     let max_packet = 1_u32 << 24;
     let mut hello = [&capabilities.to_le_bytes()[..], &max_packet.to_le_bytes(), &[UTF8MB4], &[0; 23]].concat();

@@ -55,7 +55,8 @@ struct ResultTrailer {
 impl ResultTrailer {
     fn from_ok(packet: &[u8]) -> io::Result<ResultTrailer> {
         let mut fields = Fields(&packet[1..]);
-        let (count, _last_insert_id) = (fields.length()?.unwrap_or_default(), fields.length()?);
+        let count = fields.length()?.unwrap_or_default();
+        let _last_insert_id = fields.length()?;
         Ok(ResultTrailer { count, status: fields.integer(2)?, warnings: fields.integer(2)? })
     }
 
@@ -70,7 +71,8 @@ fn is_eof(packet: &[u8]) -> bool {
 }
 
 fn parse_row(packet: &[u8], budget: &mut Budget) -> io::Result<Vec<Value>> {
-    let (mut fields, mut cells) = (Fields(packet), Vec::new());
+    let mut fields = Fields(packet);
+    let mut cells = Vec::new();
     while !fields.0.is_empty() {
         budget.charge(0)?;
         cells.push(match fields.length()? {
@@ -133,7 +135,9 @@ impl Mysql {
     async fn exchange(&mut self, sql: &str) -> io::Result<(Batch, bool)> {
         self.packets.sequence = 0;
         self.packets.send(&[&[COM_QUERY], sql.as_bytes()].concat()).await?;
-        let (mut batch, mut budget, mut earlier_warnings) = (Batch::default(), Budget::new(), false);
+        let mut batch = Batch::default();
+        let mut budget = Budget::new();
+        let mut earlier_warnings = false;
         loop {
             match self.result(&mut budget).await? {
                 Err(failure) => batch.error = Some(failure),

@@ -156,7 +156,8 @@ async fn check_logins(suite: &mut Suite<'_, Mysql>, identified: &str, tls: TlsOp
 }
 
 async fn provoke_definite_errors(server: &Server) {
-    let (mut one, mut other): (Mysql, Mysql) = (server.open(LOGIN).await.unwrap(), server.open(LOGIN).await.unwrap());
+    let mut one: Mysql = server.open(LOGIN).await.unwrap();
+    let mut other: Mysql = server.open(LOGIN).await.unwrap();
     for statement in ["INSERT INTO t VALUES ('a', 1), ('b', 1)", "CREATE USER me", "GRANT ALL ON test.* TO me"] {
         execute(&mut one, statement).await.unwrap();
     }

@@ -114,7 +114,9 @@ impl Database for Postgres {
     async fn query(&mut self, sql: &str) -> Result<Batch, Failure> {
         let lost = |error| Failure::connection(describe(&error));
         let mut messages = pin!(self.client.simple_query_raw(sql).await.map_err(lost)?);
-        let (mut batch, mut table, mut size) = (Batch::default(), None, 0);
+        let mut batch = Batch::default();
+        let mut table = None;
+        let mut size = 0;
         while let Some(message) = messages.next().await {
             match message {
                 Ok(SimpleQueryMessage::RowDescription(_)) => table = Some(Vec::new()),

@@ -79,7 +79,8 @@ async fn check_functions_and_procedures(suite: &mut Suite<'_, Postgres>) {
 
 async fn check_logins(suite: &mut Suite<'_, Postgres>, tls: TlsOptions) {
     suite.execute("CREATE USER secure PASSWORD 'secret'").await;
-    let (server, echo) = (suite.server, [("echo", "SELECT {value}")]);
+    let server = suite.server;
+    let echo = [("echo", "SELECT {value}")];
     let secure = "user=secure password=secret dbname=postgres";
     let wrong_name = TlsOptions { names: vec!["other.test".into()], ..tls.clone() };
     for (login, tls, expected) in [
@@ -103,8 +104,8 @@ async fn check_logins(suite: &mut Suite<'_, Postgres>, tls: TlsOptions) {
 }
 
 async fn provoke_definite_errors(server: &Server) {
-    let (mut one, mut other): (Postgres, Postgres) =
-        (server.open(LOGIN).await.unwrap(), server.open(LOGIN).await.unwrap());
+    let mut one: Postgres = server.open(LOGIN).await.unwrap();
+    let mut other: Postgres = server.open(LOGIN).await.unwrap();
     for statement in ["CREATE TABLE t (k text PRIMARY KEY, v int)", "INSERT INTO t VALUES ('a', 1), ('b', 1)"] {
         execute(&mut one, statement).await.unwrap();
     }

@@ -58,8 +58,11 @@ fn starts_command(previous: &str, line: &str) -> bool {
 impl Redis {
     /// Sends the commands in turn. The last one that is not a `WAIT` or an `EXEC` decides the outcome.
     pub(super) async fn run_batch(&mut self, batch: &Batch, call: &mut Call<'_, String>) -> Result<Success, Failure> {
-        let (mut decisive, mut reply) = (&batch.0[0], Value::Nil);
-        let (mut is_queued, mut has_effects, mut data_commands) = (false, false, 0);
+        let mut decisive = &batch.0[0];
+        let mut reply = Value::Nil;
+        let mut is_queued = false;
+        let mut has_effects = false;
+        let mut data_commands = 0;
         call.may_take_effect = true;
         for (index, command) in batch.0.iter().enumerate() {
             let own = match self.send(command, call).await {

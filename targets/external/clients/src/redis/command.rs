@@ -80,7 +80,8 @@ impl Command {
             Reply::PartialError(text) => (text, true),
         };
         let (code, detail) = text.split_once(' ').unwrap_or((&text, ""));
-        let (rejects_write, rejects_command) = (WRITE_REJECTIONS.contains(&code), COMMAND_REJECTIONS.contains(&code));
+        let rejects_write = WRITE_REJECTIONS.contains(&code);
+        let rejects_command = COMMAND_REJECTIONS.contains(&code);
         let may_publish = || self.source().is_none() || self.mentions("PUBLISH");
         // A script can also make up an error with any code.
         let spells_code =
@@ -230,7 +231,8 @@ fn lua(argument: &Argument, context: Context<'_>) -> Result<String, String> {
 /// The delimiter that would close the string in which `source` ends.
 fn open_lua_string(source: &str) -> Option<&'static str> {
     const DELIMITERS: [(&str, &str); 5] = [("'", "'"), ("\"", "\""), ("[[", "]]"), ("--[[", "]]"), ("--", "\n")];
-    let (mut rest, mut closing) = (source, None::<&str>);
+    let mut rest = source;
+    let mut closing = None::<&str>;
     while !rest.is_empty() {
         let mut characters = rest.chars();
         if characters.next() == Some('\\') && matches!(closing, Some("'" | "\"")) {

@@ -111,8 +111,8 @@ impl Redis {
         let op = call.op;
         let steps = steps(op)?;
         let commands = steps.iter().map(|step| command(call.template(step)?, step)).collect::<Result<Vec<_>, _>>()?;
-        let (begin, commit) =
-            (command(call.control("begin", "MULTI"), op)?, batch(call.control("commit", "EXEC"), op)?.0);
+        let begin = command(call.control("begin", "MULTI"), op)?;
+        let commit = batch(call.control("commit", "EXEC"), op)?.0;
         let rollback = command(call.control("rollback", "DISCARD"), op)?;
         // After any other command, the server may execute each step as it arrives.
         let queued = begin.is(&["MULTI"]);

@@ -90,7 +90,8 @@ impl Connection {
                 String::from_utf8_lossy(content).as_ref().into()
             }
             ("*", text) if depth > 0 => {
-                let (mut items, mut first_error) = (Vec::new(), None);
+                let mut items = Vec::new();
+                let mut first_error = None;
                 for _ in 0..length(text)? {
                     match Box::pin(self.reply(depth - 1, budget)).await? {
                         Reply::Value(item) => items.push(item),

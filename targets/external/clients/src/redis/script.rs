@@ -52,7 +52,8 @@ fn after_arguments<'a>(tokens: &'a [&'a str]) -> &'a [&'a str] {
 /// Splits source into words, strings and single punctuation characters, without comments.
 fn tokens(source: &str) -> Vec<&str> {
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
-    let (mut tokens, mut rest) = (Vec::new(), source.trim_start());
+    let mut tokens = Vec::new();
+    let mut rest = source.trim_start();
     while let Some(first) = rest.chars().next() {
         let through = |end: &str| rest.find(end).map(|at| at + end.len());
         let length = match first {

@@ -17,7 +17,8 @@ const REGISTER: &[(&str, &str)] = &[("read", "GET {key}"), ("write", "SET {key} 
 /// Starts a server on 127.0.0.`host`.
 fn server_at(host: u8, port: u16, folder: &Path, options: &[&str]) -> Server {
     let address = SocketAddr::from(([127, 0, 0, host], port));
-    let (ip, port) = (address.ip().to_string(), port.to_string());
+    let ip = address.ip().to_string();
+    let port = port.to_string();
     let mut command = process::Command::new("redis-server");
     command.args(["--port", &port, "--bind", &ip, "--bind-source-addr", &ip, "--protected-mode", "no", "--save", ""]);
     command.args(options).current_dir(folder);
@@ -101,7 +102,8 @@ fn every_definite_error_comes_from_a_real_server() {
 async fn check_cluster(folder: &Path) -> Vec<&'static str> {
     let port = free_address().port();
     let node = |host, file| server_at(host, port, folder, &["--cluster-enabled", "yes", "--cluster-config-file", file]);
-    let (n1, n2) = (node(1, "n1.conf"), node(2, "n2.conf"));
+    let n1 = node(1, "n1.conf");
+    let n2 = node(2, "n2.conf");
     let mut proven = vec![rejected(&n1, &["GET x"], "CLUSTERDOWN").await];
     send(&n2, &["CLUSTER ADDSLOTSRANGE 0 16383"]).await.unwrap();
     send(&n1, &[&format!("CLUSTER MEET 127.0.0.2 {port}")]).await.unwrap();
@@ -143,7 +145,8 @@ fn replies_are_read_by_their_command() {
             ["ZADD {key} 0 {value}", "ZREM {key} {value}", "ZRANK {key} {value}"].map(String::from),
             ["sadd", "srem", "sismember"].map(passing_on),
         ] {
-            let (enqueue, dequeue) = (("enqueue", "RPUSH {key} {value}"), ("dequeue", "LPOP {key}"));
+            let enqueue = ("enqueue", "RPUSH {key} {value}");
+            let dequeue = ("dequeue", "LPOP {key}");
             let templates = [("add", add.as_str()), ("remove", &remove), ("contains", &contains), enqueue, dequeue];
             Client::<Redis>::new(&server, "", "set-removes", &templates).check_table(&["set", "queue"]).await;
         }
@@ -208,8 +211,10 @@ fn replies_are_read_by_their_command() {
 #[test]
 fn the_master_is_found_through_a_sentinel() {
     with_redis(async |folder| {
-        let (port, sentinel_port) = (free_address().port(), free_address().port());
-        let (n1, n2) = (server_at(1, port, folder, &[]), server_at(2, port, folder, &[]));
+        let port = free_address().port();
+        let sentinel_port = free_address().port();
+        let n1 = server_at(1, port, folder, &[]);
+        let n2 = server_at(2, port, folder, &[]);
         let settings = format!(
             "port {sentinel_port}\nbind 127.0.0.2\nprotected-mode no\nsentinel monitor main 127.0.0.2 {port} 1\n"
         );

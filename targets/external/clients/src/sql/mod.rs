@@ -194,7 +194,8 @@ impl<D: Database> Execution<'_, '_, D> {
     /// Whether running these statements may commit a change, and whether a transaction is open after them.
     fn commits(&self, statements: &[Statement]) -> (bool, bool) {
         let mysql = self.database.dialect().mysql;
-        let (mut commits, mut open) = (false, self.in_transaction);
+        let mut commits = false;
+        let mut open = self.in_transaction;
         for statement in statements {
             match statement {
                 // In MySQL, BEGIN commits an open transaction, and so do DDL and possibly procedures.

@@ -51,7 +51,8 @@ fn is_identifier(c: char) -> bool {
 impl Dialect {
     /// Returns the unquoted words of each statement in upper case, and the state at the end of `sql`.
     fn scan(self, sql: &str) -> (Vec<Vec<String>>, State<'_>) {
-        let (mut statements, mut words) = (Vec::new(), Vec::new());
+        let mut statements = Vec::new();
+        let mut words = Vec::new();
         let mut rest = sql;
         let state = loop {
             let Some(first) = rest.chars().next() else { break State::Code };
@@ -95,7 +96,8 @@ impl Dialect {
 
     /// Returns the text after the comment whose content starts at `comment`. Only PostgreSQL nests comments.
     fn skip_block_comment(self, comment: &str) -> Option<&str> {
-        let (mut rest, mut depth) = (comment, 1);
+        let mut rest = comment;
+        let mut depth = 1;
         while depth > 0 {
             let end = rest.find("*/")?;
             match rest[..end].find("/*").filter(|_| !self.mysql) {

@@ -49,7 +49,8 @@ const SERVER_USAGES: [&str; 4] =
 
 /// The elements of a sequence or a set, given its contents.
 fn elements(contents: &[u8]) -> Option<Vec<AnyRef<'_>>> {
-    let (mut reader, mut found) = (SliceReader::new(contents).ok()?, Vec::new());
+    let mut reader = SliceReader::new(contents).ok()?;
+    let mut found = Vec::new();
     while !reader.is_finished() {
         found.push(reader.decode().ok()?);
     }
@@ -130,7 +131,8 @@ fn algorithm(identifier: AnyRef<'_>) -> Option<Algorithm> {
 
 fn public_key(info: AnyRef<'_>) -> Option<PublicKey<'_>> {
     let [identifier, key] = elements(info.value())?[..] else { return None };
-    let (ids, key) = (elements(identifier.value())?, bits(key)?);
+    let ids = elements(identifier.value())?;
+    let key = bits(key)?;
     Some(match (oid(*ids.first()?).as_str(), ids.get(1).copied().map(oid).as_deref()) {
         ("1.2.840.113549.1.1.1" | "1.2.840.113549.1.1.10", _) => PublicKey::Rsa(key),
         ("1.2.840.10045.2.1", Some("1.2.840.10045.3.1.7")) => PublicKey::P256(key),
@@ -186,7 +188,8 @@ impl<'a> Certificate<'a> {
             elements(fields.value())?.into_iter().partition(|field| field_number(*field).is_some());
         let [_serial, identifier, issuer, validity, subject, key] = fields[..] else { return None };
         let [first, last] = elements(validity.value())?[..] else { return None };
-        let (is_version_1, mut extensions) = (numbered.is_empty(), Extensions::default());
+        let is_version_1 = numbered.is_empty();
+        let mut extensions = Extensions::default();
         if let Some(list) = numbered.into_iter().find(|field| field_number(*field) == Some(3)) {
             elements(AnyRef::from_der(list.value()).ok()?.value())?
                 .into_iter()

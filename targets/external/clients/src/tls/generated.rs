@@ -73,7 +73,8 @@ fn generate(seed: Seed) -> Chain {
     let length = 1 + seed.decide(&[0]).below(MAX_LENGTH);
     let trusted = if seed.decide(&[1]).chance(0.8) { 0 } else { seed.decide(&[2]).below(length) };
     let template = |level: u64| {
-        let (is_issuer, decide) = (level + 1 < length, |topic, detail| seed.decide(&[level, topic, detail]));
+        let is_issuer = level + 1 < length;
+        let decide = |topic, detail| seed.decide(&[level, topic, detail]);
         let extension = |(topic, (name, values, shares)): (u64, &(&str, &str, [u64; 2]))| {
             let value = *decide(topic, 0).pick(&values.split_whitespace().collect::<Vec<_>>())?;
             let critical = if decide(topic, 1).chance(0.5) { "critical," } else { "" };
@@ -104,8 +105,8 @@ impl Chain {
                 None => "-key 0.key".into(),
                 Some(issuer) => format!("-force_pubkey {level}.public -CA {issuer}.pem -CAkey {issuer}.key"),
             };
-            let (file, days) =
-                (if extensions.is_empty() { "" } else { "-extfile extensions" }, 1 - 2 * i32::from(*is_expired));
+            let file = if extensions.is_empty() { "" } else { "-extfile extensions" };
+            let days = 1 - 2 * i32::from(*is_expired);
             let made =
                 openssl(folder, &format!("x509 -new {signer} {file} -days {days} -out {level}.pem -subj"), subject);
             assert!(made.status.success(), "{self:?}: {made:?}");
@@ -123,7 +124,8 @@ impl Chain {
 
     /// Whether both accept the chain, or their answers if those differ.
     fn compare(&self, folder: &Path) -> Result<bool, String> {
-        let (ours, last) = (self.verify(&self.issue(folder)), self.templates.len() - 1);
+        let ours = self.verify(&self.issue(folder));
+        let last = self.templates.len() - 1;
         let mut words = format!("verify -purpose sslserver -partial_chain -trusted {}.pem", self.trusted);
         words.extend((self.trusted + 1..last).map(|level| format!(" -untrusted {level}.pem")));
         words.extend(
@@ -162,7 +164,9 @@ fn set_up() -> (tempfile::TempDir, impl Iterator<Item = Chain>) {
 #[requires("openssl")]
 #[test]
 fn the_verifier_agrees_with_openssl() {
-    let ((folder, chains), mut counts, mut differences) = (set_up(), [0; 2], Vec::new());
+    let (folder, chains) = set_up();
+    let mut counts = [0; 2];
+    let mut differences = Vec::new();
     for chain in chains {
         match chain.compare(folder.path()) {
             Ok(is_accepted) => counts[usize::from(is_accepted)] += 1,

@@ -105,7 +105,8 @@ fn check(folder: &Path, case: &str, version: &str) {
     let words: Vec<&str> = case.split_whitespace().collect();
     let [server, ca, name, client, error] = [0, 1, 2, 3, 4].map(|at| Some(words[at]).filter(|word| *word != "-"));
     let file = |name: &str, extension| folder.join(name).with_extension(extension).to_string_lossy().into_owned();
-    let (chain, key) = (file(server.unwrap(), "pem"), file(server.unwrap(), "key"));
+    let chain = file(server.unwrap(), "pem");
+    let key = file(server.unwrap(), "key");
     let server = Server::start(|port| {
         let mut command = Command::new("openssl");
         command.args(["s_server", "-www", version, "-cipher", "DEFAULT:@SECLEVEL=0", "-no-CApath", "-no-CAstore"]);
@@ -144,7 +145,8 @@ fn certificates_are_accepted_and_rejected_as_by_the_clients_of_databases() {
 fn the_certificate_that_etcd_generates_is_accepted() {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start(|port| {
-        let (clients, peers) = (format!("https://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 1));
+        let clients = format!("https://127.0.0.1:{port}");
+        let peers = format!("http://127.0.0.1:{}", port + 1);
         let mut command = Command::new("etcd");
         command.args(["--auto-tls", "--listen-client-urls", &clients, "--advertise-client-urls", &clients]);
         command.args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers]);

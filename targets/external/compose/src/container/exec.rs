@@ -36,7 +36,9 @@ pub(super) fn run_in_service(context: &Context, hook: &Hook, timeout: Duration) 
 /// because the service's exit completes only then.
 pub(super) fn enter_namespaces(context: &Context) -> io::Result<()> {
     let namespace = |kind: &str| File::open(format!("/proc/{}/ns/{kind}", context.pid));
-    let (uts, pids, mounts) = (namespace("uts")?, namespace("pid")?, namespace("mnt")?);
+    let uts = namespace("uts")?;
+    let pids = namespace("pid")?;
+    let mounts = namespace("mnt")?;
     unshare(CloneFlags::CLONE_FS)?;
     setns(uts, CloneFlags::CLONE_NEWUTS)?;
     setns(pids, CloneFlags::CLONE_NEWPID)?;

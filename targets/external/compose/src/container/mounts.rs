@@ -207,7 +207,9 @@ impl Mounted {
 
 fn mount_tmpfs(target: &Path, options: &[String]) -> io::Result<()> {
     let mut flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-    let (mut uid, mut gid, mut data) = (0, 0, Vec::new());
+    let mut uid = 0;
+    let mut gid = 0;
+    let mut data = Vec::new();
     for option in options {
         match option.split_once('=') {
             Some(("uid", id)) => uid = id.parse().map_err(io::Error::other)?,
@@ -313,7 +315,8 @@ mod tests {
     #[test]
     fn a_new_volume_starts_with_the_files_of_the_image_and_is_filled_only_once() {
         let directory = tempfile::tempdir().unwrap();
-        let (target, path) = (directory.path().join("image"), directory.path().join("volume"));
+        let target = directory.path().join("image");
+        let path = directory.path().join("volume");
         fs::create_dir_all(target.join("a/b")).unwrap();
         fs::write(target.join("a/file"), "text").unwrap();
         fs::set_permissions(target.join("a"), fs::Permissions::from_mode(0o700)).unwrap();
@@ -348,7 +351,8 @@ mod tests {
     #[test]
     fn the_next_start_finishes_a_half_filled_volume() {
         let directory = tempfile::tempdir().unwrap();
-        let (target, path) = (directory.path().join("image"), directory.path().join("volume"));
+        let target = directory.path().join("image");
+        let path = directory.path().join("volume");
         fs::create_dir_all(path.join("moved")).unwrap();
         fs::create_dir_all(pending_directory(&path).join("left")).unwrap();
         let backing = Backing::Directory { path: path.clone(), subpath: "".into(), seed: VolumeSeed::Image };

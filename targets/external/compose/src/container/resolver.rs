@@ -70,7 +70,8 @@ impl Zone {
 
     fn serve(&self, socket: &UdpSocket) {
         std::thread::scope(|scope| {
-            let (mut buffer, mut turn) = ([0; MAX_MESSAGE_BYTES], 0);
+            let mut buffer = [0; MAX_MESSAGE_BYTES];
+            let mut turn = 0;
             let mut forwarded: Vec<std::thread::ScopedJoinHandle<'_, ()>> = Vec::new();
             loop {
                 let Ok((length, client)) = socket.recv_from(&mut buffer) else { continue };

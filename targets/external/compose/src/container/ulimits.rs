@@ -22,7 +22,8 @@ impl ProcessLimits {
         for (name, limit) in ulimits {
             let Some(resource) = resource(name).filter(|_| applies(name, *limit, backend)) else { continue };
             let (_, ceiling) = getrlimit(resource)?;
-            let (soft, hard) = (kernel_value(limit.soft), kernel_value(limit.hard));
+            let soft = kernel_value(limit.soft);
+            let hard = kernel_value(limit.hard);
             if hard > ceiling {
                 let _ = writeln!(io::stderr(), "duress: ulimits.{name} is lowered to {ceiling}, the host's hard limit");
             }

@@ -149,7 +149,8 @@ impl ReadinessWatch {
     /// Runs the check at Docker's times, which decide when other services and tests start. Returns whether it has passed before
     /// Docker would call the service unhealthy.
     fn check_like_docker(&self, context: &Context, check: &Healthcheck, mut control: &UnixStream) -> io::Result<bool> {
-        let (began, mut failures) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut failures = 0;
         loop {
             let pause = if began.elapsed() < check.start_period { check.start_interval } else { check.interval };
             if began.elapsed() < self.within + check.start_period {
@@ -196,7 +197,8 @@ impl ReadinessWatch {
     /// Docker does not check the ports of a file, so they may be out of date. Shortly before the time limit, any other
     /// port will do.
     fn wait_for_declared_port(&self, declared: &[u16], log: &mut File) -> io::Result<Vec<u16>> {
-        let (began, mut ports) = (Instant::now(), declared.to_vec());
+        let began = Instant::now();
+        let mut ports = declared.to_vec();
         self.retry(log, POLL_INTERVAL, || {
             if began.elapsed() > self.within.mul_f64(0.9) {
                 ports.truncate(declared.len());
@@ -235,7 +237,8 @@ impl ReadinessWatch {
 
     /// Repeats a check until it passes, and logs each new reason for its failure.
     fn retry(&self, log: &mut File, pause: Duration, mut check: impl FnMut() -> Result<(), String>) -> io::Result<()> {
-        let (mut reported_at, mut reported) = (Instant::now(), String::new());
+        let mut reported_at = Instant::now();
+        let mut reported = String::new();
         while let Err(reason) = check() {
             if reported_at.elapsed() >= REPORT_INTERVAL && reason != reported {
                 writeln!(log, "duress: {} is not ready: {reason}", self.node)?;

@@ -17,7 +17,8 @@ pub(super) fn inherit_mounts(services: &mut [Service], root: &Field<'_>) -> Resu
         });
         let Some((heir, owner)) = next else { return Ok(()) };
         let read_only = services[heir].volumes_from.pop().is_some_and(|(_, read_only)| read_only);
-        let (owner, mut inherited) = (&mut services[owner], Vec::new());
+        let owner = &mut services[owner];
+        let mut inherited = Vec::new();
         for (index, mount) in owner.mounts.iter_mut().enumerate() {
             match &mut mount.source {
                 Source::Volume { name, .. } => drop(name.get_or_insert_with(|| format!("{}+{index}", owner.name))),
@@ -64,7 +65,8 @@ pub(super) fn check_networks(services: &[Service], root: &Field<'_>, report: &mu
     }
     let mut addresses = BTreeSet::new();
     for service in services {
-        let (own, field) = (&service.network, root.at("services").at(&service.name));
+        let own = &service.network;
+        let field = root.at("services").at(&service.name);
         if service.replicas > 1 && (own.container_name.is_some() || !own.addresses().is_empty()) {
             return Err(field.error("replicas cannot share a `container_name` or an `ipv4_address`"));
         }

@@ -88,7 +88,8 @@ pub(super) fn read_resources(
     report: &mut ComposeDiagnostics,
 ) -> Result<()> {
     field.allow(&["limits", "reservations"])?;
-    let (limits, reservations) = (field.at("limits"), field.at("reservations"));
+    let limits = field.at("limits");
+    let reservations = field.at("reservations");
     limits.allow(&["cpus", "memory", "pids"])?;
     for (key, equivalent) in [("cpus", "cpus"), ("memory", "mem_limit"), ("pids", "pids_limit")] {
         read(equivalent, &limits.at(key), options)?;
@@ -117,7 +118,8 @@ pub(super) fn dropped_capabilities(
     let names = |key| -> Result<Vec<&str>> {
         service.at(key).list()?.iter().filter_map(|item| item.convert("a capability", known).transpose()).collect()
     };
-    let (added, dropped) = (names("cap_add")?, names("cap_drop")?);
+    let added = names("cap_add")?;
+    let dropped = names("cap_drop")?;
     for capability in added.iter().filter(|capability| HOST_CAPABILITIES.contains(capability)) {
         report.differs(name, &format!("`cap_add: {capability}` grants no privileges over the host's kernel"));
     }

@@ -83,8 +83,11 @@ impl ComposeDiagnostics {
 impl Project {
     /// Reads a [loaded](duress_compose_file::load::load) document. Errors are collected in the report.
     pub(crate) fn read(document: &Node) -> Project {
-        let (root, mut report, mut services) = (Field::root(document), ComposeDiagnostics::default(), Vec::new());
-        let (mut previous, mut changed) = (Vec::new(), Vec::new());
+        let root = Field::root(document);
+        let mut report = ComposeDiagnostics::default();
+        let mut services = Vec::new();
+        let mut previous = Vec::new();
+        let mut changed = Vec::new();
         report.check(|_| {
             root.allow(&["name", "version", "services", "volumes", "networks", "configs", "secrets", "models"])
         });

@@ -147,7 +147,8 @@ fn is_external(definition: &Field<'_>) -> Result<bool> {
 fn tmpfs(item: &Field<'_>) -> Result<Mount> {
     let text = item.text()?;
     let (path, given) = text.split_once(':').unwrap_or((&text, ""));
-    let (mut options, mut read_only) = (Vec::new(), false);
+    let mut options = Vec::new();
+    let mut read_only = false;
     for option in given.split(',') {
         match option.split_once('=').unwrap_or((option, "")) {
             ("" | "rw" | "nosuid" | "nodev" | "noatime" | "relatime", "") => {}

@@ -269,7 +269,8 @@ fn short_port(text: &str) -> Option<PortRange> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let mut parts = ports.rsplitn(3, ':');
     let container = range(parts.next()?).filter(|range| *range.start() > 0)?;
-    let (mut on_host, mut host_address) = (None, None);
+    let mut on_host = None;
+    let mut host_address = None;
     if let Some(host) = parts.next().filter(|host| !host.is_empty()) {
         on_host = Some(range(host).filter(|host| container.len() == 1 || host.len() == container.len())?);
     }

@@ -45,7 +45,8 @@ x-c: &c {user: c, hostname: c}\r
 services:\r
   db: {<<: [*b, *c], working_dir: /own}\r\n";
     let db = &Fixture::from_text(file).services()[0];
-    let (user, directory) = (db.process.user.as_deref(), db.process.working_dir.as_deref());
+    let user = db.process.user.as_deref();
+    let directory = db.process.working_dir.as_deref();
     assert_eq!(
         (&*db.image, user, directory, db.network.hostname.as_deref()),
         ("a", Some("b"), Some("/own"), Some("c"))

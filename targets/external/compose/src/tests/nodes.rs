@@ -173,7 +173,8 @@ fn storage_is_on_the_disk_unless_it_is_shared_or_read_only() {
 volumes: {own: , both: }
 secrets: {key: {environment: KEY}}";
     let fixture = Fixture::new(&[("compose.yaml", file), ("conf/x", "x"), ("f", "f")]).variable("KEY", "k");
-    let (layout, disk) = (fixture.layout(), fixture.directory.path().join("run/data"));
+    let layout = fixture.layout();
+    let disk = fixture.directory.path().join("run/data");
     let homes = |node| -> Vec<&str> {
         let home = |backing| match backing {
             Backing::Directory { path, .. } if path.starts_with(SHARED) => "shared",

@@ -35,9 +35,12 @@ fn operations_become_requests() {
 
 #[test]
 fn well_formed_replies_become_results() {
-    let (read, generate) = (op("read", Json::Null), op("generate", Json::Null));
-    let (send, poll) = (op("send", json!([["send", 3, 7]])), op("poll", json!([["poll", {"3": 0}]])));
-    let (assign, txn) = (op("assign", json!([3])), op("txn", json!([["r", 1, null], ["append", 1, 2]])));
+    let read = op("read", Json::Null);
+    let generate = op("generate", Json::Null);
+    let send = op("send", json!([["send", 3, 7]]));
+    let poll = op("poll", json!([["poll", {"3": 0}]]));
+    let assign = op("assign", json!([3]));
+    let txn = op("txn", json!([["r", 1, null], ["append", 1, 2]]));
     let wide = "340282366920938463463374607431768211455";
     for (serves, op, reply, expected) in [
         (MaelstromWorkload::LinKv, &read, r#"{"type":"read_ok","value":3,"msg_id":1}"#, "3"),
@@ -80,8 +83,11 @@ fn only_definite_errors_fail_an_operation() {
 
 #[test]
 fn malformed_replies_are_indeterminate_and_name_the_problem() {
-    let (read, add, poll) = (op("read", Json::Null), op("add", json!(1)), op("poll", json!([["poll", {"3": 0}]])));
-    let (cas, txn) = (op("cas", json!([null, 1])), op("txn", json!([["r", 1, null]])));
+    let read = op("read", Json::Null);
+    let add = op("add", json!(1));
+    let poll = op("poll", json!([["poll", {"3": 0}]]));
+    let cas = op("cas", json!([null, 1]));
+    let txn = op("txn", json!([["r", 1, null]]));
     let bad_txn = "`txn` in `txn_ok` is not the requested transaction with its reads filled in";
     let bad_logs = "`msgs` in `poll_ok` is not an object of arrays of [offset, message] pairs";
     let extra = r#"{"type":"add_ok","element":1}"#;

@@ -63,7 +63,8 @@ impl<M: Service> BugScenario<M> {
     /// Starts the cluster and its clients.
     pub(crate) fn started(self) -> Cluster<M> {
         let BugScenario { config, settings, load, policy, readers, drift, .. } = self;
-        let (seed, nodes) = (settings.seed, settings.nodes);
+        let seed = settings.seed;
+        let nodes = settings.nodes;
         let mut cluster = Cluster::<M>::new(config, settings);
         for node in cluster.node_ids() {
             let rate = 1.0 - drift + 2.0 * drift * Seed(seed).decide(&[u64::from(node.0), 1]).unit();

@@ -108,13 +108,15 @@ impl System for Broadcast {
     const REQUEST_TIMEOUT_PERCENT: u32 = 50;
 
     fn configure(options: &Opts, _seed: Seed) -> Config {
-        let (nodes, retry_after) = (options.integer("nodes") as u16, options.duration("retry_after"));
+        let nodes = options.integer("nodes") as u16;
+        let retry_after = options.duration("retry_after");
         Config { nodes, is_total: options.choice("order") == "total", retry_after }
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         let (stream, sequenced, waiting, lists, applied, digest, next_poll) = Default::default();
-        let (positions, config) = (vec![0; config.nodes.into()], config.into());
+        let positions = vec![0; config.nodes.into()];
+        let config = config.into();
         Broadcast { config, me, stream, sequenced, positions, waiting, lists, applied, digest, next_poll }
     }
 
@@ -129,7 +131,9 @@ impl System for Broadcast {
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
-        let (now, owner, retry_after) = (cx.now.monotonic, self.owner(), self.config.retry_after);
+        let now = cx.now.monotonic;
+        let owner = self.owner();
+        let retry_after = self.config.retry_after;
         for (_, entry, retry_at) in self.waiting.iter_mut().filter(|(.., retry_at)| *retry_at <= now) {
             *retry_at = now + retry_after;
             cx.send(owner, Message::Order(entry.clone()));
@@ -160,7 +164,8 @@ impl System for Broadcast {
     }
 
     fn receive(&mut self, from: Caller, message: Message, cx: &mut Cx<Self>) {
-        let (sender, length) = (usize::from(from.node.0), self.stream.len());
+        let sender = usize::from(from.node.0);
+        let length = self.stream.len();
         match message {
             Message::Order(entry) if self.owner() == self.me && !self.sequenced.contains(&entry.origin) => {
                 self.persist(entry.clone(), cx);

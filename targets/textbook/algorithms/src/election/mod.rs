@@ -147,7 +147,8 @@ impl Election {
 
     fn start_election(&mut self, cx: &mut Cx<Self>) {
         self.enter(State::Electing { is_outranked: false }, cx);
-        let (me, term) = (self.me, self.term);
+        let me = self.me;
+        let term = self.term;
         match self.config.is_bully {
             true if me.0 + 1 == self.config.nodes => self.win(cx),
             true => cx.send_all((me.0 + 1..self.config.nodes).map(NodeId), &Message::Election { term }),
@@ -220,7 +221,9 @@ impl System for Election {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
-        let (config, state, since) = (config.into(), State::Following { leader: None }, Duration::ZERO);
+        let config = config.into();
+        let state = State::Following { leader: None };
+        let since = Duration::ZERO;
         Election { config, me, term: 0, granted: 0, state, since, forwarded: None, waiting: VecDeque::new() }
     }
 
@@ -243,7 +246,8 @@ impl System for Election {
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
-        let (now, timeout) = (cx.now.monotonic, self.config.timeout);
+        let now = cx.now.monotonic;
+        let timeout = self.config.timeout;
         if let Some((message, silent, _)) = self.forwarded.filter(|(.., sent)| now >= *sent + timeout / 4) {
             self.forward(message, self.successor(silent), cx);
         }

@@ -46,7 +46,8 @@ pub(crate) static TARGET: ExtendedDescription = Description {
 ]);
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
-    let (nodes, votes) = (options.integer("nodes") as u16, options.flag("votes"));
+    let nodes = options.integer("nodes") as u16;
+    let votes = options.flag("votes");
     if options.choice("by") == "bully" && nodes > MAX_BULLY_NODES {
         let message = format!("a bully election among {nodes} nodes sends too many messages to simulate");
         return Err(

@@ -82,7 +82,8 @@ impl System for Detector {
 
     /// Suspects the peers that have timed out. Silence before the start or during this node's own pause is not counted.
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
-        let (now, mut has_changed) = (cx.now.monotonic, false);
+        let now = cx.now.monotonic;
+        let mut has_changed = false;
         let was_away = self.last_tick.replace(now).is_none_or(|last| now > last + self.config.heartbeat * 2);
         for peer in self.peers.values_mut() {
             if was_away {

@@ -37,7 +37,8 @@ impl Ring {
     /// The variance of the nodes' shares of the ring, relative to an equal share.
     pub(crate) fn share_variance(&self) -> f64 {
         let nodes = self.tokens.len() / self.tokens_per_node as usize;
-        let (mut shares, mut previous) = (vec![0.0; nodes], self.tokens[self.tokens.len() - 1].0);
+        let mut shares = vec![0.0; nodes];
+        let mut previous = self.tokens[self.tokens.len() - 1].0;
         for (token, node) in &self.tokens {
             shares[usize::from(node.0)] +=
                 token.wrapping_sub(std::mem::replace(&mut previous, *token)) as f64 / u64::MAX as f64;

@@ -281,7 +281,8 @@ impl Ledger {
     }
 
     fn checkpoint(&self, cx: &Cx) -> Checkpoint {
-        let (block, mut spent) = (self.chain[0].clone(), self.spent.clone());
+        let block = self.chain[0].clone();
+        let mut spent = self.spent.clone();
         spent.retain(|_, (_, height)| *height + u64::from(cx.has_bug("checkpoint-omits-own-block")) <= block.height);
         Checkpoint { block, spent, slashed: self.slashed.clone() }
     }
@@ -303,7 +304,8 @@ impl Ledger {
     pub(crate) fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx) -> Option<()> {
         match request.op.name() {
             "pay" => {
-                let (coin, payee) = (request.key()?, request.op.value.as_int()?);
+                let coin = request.key()?;
+                let payee = request.op.value.as_int()?;
                 self.broadcast(&Message::Payment((coin, payee)), cx);
                 self.waiting.push((id, coin));
             }

@@ -166,7 +166,8 @@ impl System for Escrow {
         match request.op.name() {
             "purchase" if self.contracts.contains_key(&request.key()?) => cx.fail(id, "conflict"),
             "purchase" => {
-                let (contract, deadline) = (request.key()?, self.config.deadline);
+                let contract = request.key()?;
+                let deadline = self.config.deadline;
                 self.persist((contract, State::Locked), cx);
                 self.waiting.insert(contract, id);
                 cx.send(self.seller(contract, cx.me), Message::Order(contract, cx.now.wall + deadline));

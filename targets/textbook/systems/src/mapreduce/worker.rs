@@ -82,7 +82,8 @@ impl Worker {
         replies: Vec<Option<Message>>,
         cx: &mut Cx,
     ) {
-        let (mut pairs, mut lost) = (Vec::new(), Vec::new());
+        let mut pairs = Vec::new();
+        let mut lost = Vec::new();
         for ((reply, mapper), document) in replies.into_iter().zip(mappers).zip(0..=u16::MAX) {
             match reply {
                 Some(Message::Lines(lines)) => pairs.extend(lines),

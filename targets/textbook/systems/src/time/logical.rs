@@ -141,7 +141,8 @@ impl System for LogicalClocks {
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
         match request.op.name() {
             "message" => {
-                let (timestamp, event) = (self.next_timestamp(&[], cx), self.events.len() as u64);
+                let timestamp = self.next_timestamp(&[], cx);
+                let event = self.events.len() as u64;
                 self.persist(Event { timestamp: timestamp.clone(), cause: None }, cx);
                 let peer = cx.random_peer(self.config.nodes);
                 cx.send(peer, Message { timestamp, event });

@@ -77,7 +77,8 @@ fn run(workspace: &Workspace, command: Command) -> String {
 #[requires("userns", "fuse", "x86_64")]
 #[test]
 fn disk_faults_apply_to_the_changes_in_a_checkout() {
-    let (_machine, workspace) = (share_machine(), private_checkout());
+    let _machine = share_machine();
+    let workspace = private_checkout();
     let all = SYNCED.replace("file whole", "file unsynced whole");
     for (backend, fault, expected) in [
         ("sim", "power-loss: app1", SYNCED),
@@ -94,7 +95,8 @@ fn disk_faults_apply_to_the_changes_in_a_checkout() {
 #[requires("userns", "x86_64")]
 #[test]
 fn services_that_share_a_checkout_see_the_same_files() {
-    let (_machine, workspace) = (share_machine(), shared_checkout());
+    let _machine = share_machine();
+    let workspace = shared_checkout();
     for backend in ["local", "sim"] {
         run(&workspace, workspace.command(&with_fault(backend, "kill: app1")));
         workspace.assert_verdict("s", "commands", "valid");
@@ -119,7 +121,8 @@ fn mounted_files_of_any_size_are_ordinary() {
         echo changed >/file; :>/new/file; [ -z "$(find /duress -name neighbour)" ]"#;
     let volumes = ["./in/huge:/huge", "./in/large:/large", "./large:/large-ro:ro", "./src/file:/file", "./new:/new"];
     let volumes = [&volumes[..], &["./inline:/inline"]].concat();
-    let (_machine, workspace) = (share_machine(), checkout(json!({"app": {"volumes": volumes}}), test));
+    let _machine = share_machine();
+    let workspace = checkout(json!({"app": {"volumes": volumes}}), test);
     workspace.shell("mkdir in inline; cd in; truncate -s 2G huge; printf end >>huge; truncate -s 60M large ../inline/large; :>neighbour");
     // A project that is written in the scenario has the same mounts.
     let inline = format!("file: {}", json!(workspace.read("compose.yaml") + "\n"));
@@ -145,7 +148,8 @@ fn a_checkout_may_have_other_file_systems_below_it() {
         ! (:>/view/deep/target/new)"#;
     let private = json!({"command": "/app/writer", "volumes": [".:/app", "marks:/marks", "./deep:/view/deep:ro", "./top:/top", "./huge:/huge"]});
     let mut shared = json!({"app": private, "other": {"volumes": ["marks:/marks"]}});
-    let (_machine, workspace) = (share_machine(), checkout(shared.clone(), test));
+    let _machine = share_machine();
+    let workspace = checkout(shared.clone(), test);
     for backend in ["local", "sim"] {
         let command = after_mounting(&workspace, MOUNTS, &with_fault(backend, "power-loss: app1"));
         assert_eq!(run(&workspace, command), SYNCED, "{backend}");
@@ -162,7 +166,8 @@ fn a_checkout_may_have_other_file_systems_below_it() {
 #[requires("userns", "fuse", "root", "dockerd", "docker")]
 #[test]
 fn docker_mounts_a_large_checkout_as_root() {
-    let (_machine, folder) = (share_machine(), tempfile::tempdir().unwrap());
+    let _machine = share_machine();
+    let folder = tempfile::tempdir().unwrap();
     let engine = Engine::start(folder.path());
     let on_docker = |workspace: Workspace, fault: &str| {
         let mut command = workspace.command(&with_fault("docker", fault));

@@ -21,7 +21,9 @@ duration: 1s
 #[requires("userns", "fuse", "root", "x86_64", "dockerd", "docker", "skopeo", "gosu", "musl-gcc", "static-libc")]
 #[test]
 fn a_process_sees_the_same_as_under_docker_as_root() {
-    let (_machine, workspace, folder) = (share_machine(), Workspace::new(), tempfile::tempdir().unwrap());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
+    let folder = tempfile::tempdir().unwrap();
     let engine = Engine::start(folder.path());
     workspace.install_in_root("sh chmod chown env find grep id ln mkdir mv rm setpriv sleep sort");
     let docker = format!("docker --host {}", engine.socket);
@@ -74,7 +76,9 @@ fn a_process_sees_the_same_as_under_docker_as_root() {
 #[requires("userns", "root", "dockerd", "docker")]
 #[test]
 fn assertions_leave_a_read_only_container_with_its_own_tmp_as_root() {
-    let (_machine, workspace, folder) = (share_machine(), Workspace::new(), tempfile::tempdir().unwrap());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
+    let folder = tempfile::tempdir().unwrap();
     let engine = Engine::start(folder.path());
     workspace.install_in_root("sh id sleep");
     workspace.shell(&format!(
@@ -124,7 +128,8 @@ fn scenario(image: &str) -> String {
 #[requires("userns", "docker-registry", "skopeo", "htpasswd", "openssl")]
 #[test]
 fn images_are_pulled_with_and_without_a_login() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.install_in_root("cat sleep");
     workspace.write("root/version", "pulled");
     workspace.save_image(json!({}));
@@ -176,7 +181,8 @@ fn images_are_pulled_with_and_without_a_login() {
 #[requires("userns", "root", "buildah")]
 #[test]
 fn buildah_builds_a_service_and_repeats_its_digest_as_root() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.install_in_root("sh sleep");
     let here = workspace.path("").display().to_string();
     workspace.write(
@@ -209,7 +215,8 @@ fn buildah_builds_a_service_and_repeats_its_digest_as_root() {
 #[requires("userns", "docker-registry", "skopeo", "python3")]
 #[test]
 fn a_pull_waits_for_a_busy_registry_and_resumes_a_broken_download() {
-    let (_machine, workspace) = (share_machine(), Workspace::new());
+    let _machine = share_machine();
+    let workspace = Workspace::new();
     workspace.install_in_root("cat sleep");
     workspace.write("root/version", "pulled");
     workspace.save_image(json!({}));

@@ -63,7 +63,8 @@ fn check(workspace: &Workspace, mut command: Command, mut service: Value, versio
 #[requires("userns", "docker-registry", "skopeo")]
 #[test]
 fn every_policy_is_obeyed_without_an_engine() {
-    let (_machine, workspace) = (share_machine(), project());
+    let _machine = share_machine();
+    let workspace = project();
     let (_registry, address) = start_registry(&workspace);
     let image = format!("{address}/app:1");
     for (published, policy, build, version, message) in [
@@ -96,7 +97,9 @@ fn every_policy_is_obeyed_without_an_engine() {
 #[requires("userns", "fuse", "root", "dockerd", "docker", "docker-registry", "skopeo")]
 #[test]
 fn an_existing_image_serves_until_its_sources_change_as_root() {
-    let (_machine, workspace, folder) = (share_machine(), project(), tempfile::tempdir().unwrap());
+    let _machine = share_machine();
+    let workspace = project();
+    let folder = tempfile::tempdir().unwrap();
     let engine = Engine::start(folder.path());
     let (_registry, address) = start_registry(&workspace);
     let run = |backend: &str| {

@@ -30,7 +30,8 @@ fn faults_without_effect_are_not_verified() {
 #[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*")]
 #[test]
 fn suspend_power_loss_and_clock_faults_affect_the_whole_machine() {
-    let (_machine, vm) = (share_machine(), Remote::new("vm", &[]));
+    let _machine = share_machine();
+    let vm = Remote::new("vm", &[]);
     vm.workspace.write("machine.yaml", MACHINE);
     vm.expect("run machine.yaml", 0, "4 faults verified and healed");
     let history = vm.workspace.read("duress-runs/machine/latest/history.jsonl");
@@ -45,7 +46,8 @@ fn suspend_power_loss_and_clock_faults_affect_the_whole_machine() {
 #[requires("userns", "fuse", "qemu-system-x86_64", "/boot/vmlinuz-*", "mke2fs", "etcd")]
 #[test]
 fn programs_run_from_a_user_disk_image() {
-    let (_machine, vm) = (share_machine(), Remote::new("vm", &[]));
+    let _machine = share_machine();
+    let vm = Remote::new("vm", &[]);
     let [root, disk] = ["root", "disk"].map(|name| vm.workspace.path(name));
     minimal_root(&root, &["etcd"]);
     let made = Command::new("/sbin/mke2fs").args(["-q", "-t", "ext4", "-d"]).arg(&root).arg(&disk).arg("200M").status();

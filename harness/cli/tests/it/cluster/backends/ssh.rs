@@ -73,7 +73,8 @@ impl Loopback {
 #[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
 #[test]
 fn faults_are_verified_and_nothing_is_left() {
-    let (_machine, host) = (share_machine(), Loopback::start());
+    let _machine = share_machine();
+    let host = Loopback::start();
     host.remote.check_faults_without_effect();
     host.remote.check_each_family(NATIVE_STEP, "");
     eventually(Duration::from_secs(20), || host.left(), Vec::is_empty);
@@ -82,8 +83,10 @@ fn faults_are_verified_and_nothing_is_left() {
 #[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen", "python3")]
 #[test]
 fn the_agent_forgets_connections_after_a_power_loss() {
-    let (_machine, host) = (share_machine(), Loopback::start());
-    let (folder, cases) = (host.remote.workspace.path(""), &silent_hosts::CASES[..1]);
+    let _machine = share_machine();
+    let host = Loopback::start();
+    let folder = host.remote.workspace.path("");
+    let cases = &silent_hosts::CASES[..1];
     let peers = silent_hosts::write_scenario(&folder, cases);
     let (_, output) = transcript(host.remote.command(&format!("run {peers}")));
     silent_hosts::check_run(&folder, cases, &output);
@@ -92,7 +95,8 @@ fn the_agent_forgets_connections_after_a_power_loss() {
 #[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
 #[test]
 fn the_agent_passes_on_failed_assertions() {
-    let (_machine, host) = (share_machine(), Loopback::start());
+    let _machine = share_machine();
+    let host = Loopback::start();
     let here = &host.remote.workspace;
     let assertion = r#"{"antithesis_assert": {"assert_type": "always", "display_type": "Always", "id": "sum", "message": "sum", "hit": true, "must_hit": true, "condition": false}}"#;
     here.write("node.sh", &format!("echo '{assertion}' >\"$ANTITHESIS_SDK_LOCAL_OUTPUT\"\nexec sleep 1000"));
@@ -107,7 +111,8 @@ fn the_agent_passes_on_failed_assertions() {
 #[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
 #[test]
 fn a_split_brain_is_seen_through_the_agent() {
-    let (_machine, host) = (share_machine(), Loopback::start());
+    let _machine = share_machine();
+    let host = Loopback::start();
     host.remote.workspace.write("my.script", include_str!("../../../conformance/primary-backup-split-brain.script"));
     host.remote.expect("conform my.script", 0, "");
 }
@@ -115,7 +120,8 @@ fn a_split_brain_is_seen_through_the_agent() {
 #[requires("userns", "fuse", "sshd", "ssh", "ssh-keygen")]
 #[test]
 fn a_kept_agent_reconnects_and_a_foreign_copy_is_not_executed() {
-    let (_machine, host) = (share_machine(), Loopback::start());
+    let _machine = share_machine();
+    let host = Loopback::start();
     let workspace = &host.remote.workspace;
     let keeping = || {
         let hosts = format!("--set hosts.ssh=['127.0.0.1:{}'] --set hosts.keep_agent=true", host.port);

@@ -95,7 +95,8 @@ fn a_kill_at_any_moment_leaves_nothing_behind() {
     println!("seed of the moments and faults: {}", seed.0);
     let kinds = all();
     assert!(RUNS > kinds.len() as u64);
-    let (next, has_fault) = (AtomicU64::new(0), AtomicU64::new(0));
+    let next = AtomicU64::new(0);
+    let has_fault = AtomicU64::new(0);
     std::thread::scope(|scope| {
         for _ in 0..CONCURRENCY {
             scope.spawn(|| {

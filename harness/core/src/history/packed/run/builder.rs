@@ -95,18 +95,24 @@ impl Builder {
 
     #[inline]
     fn invoke(&mut self, time: Time, process: Process, [request, key, value]: [u32; 3]) {
-        let (times, positions) = ([time; 2], [self.advance(time), NONE]);
+        let times = [time; 2];
+        let positions = [self.advance(time), NONE];
         if let Some(row) = self.open.insert(process, self.run.rows.len()) {
-            let (at, earlier) = (positions[0] as usize, self.run.rows[row].positions[0] as usize);
+            let at = positions[0] as usize;
+            let earlier = self.run.rows[row].positions[0] as usize;
             self.run.malformed.get_or_insert(Malformed::Overlapping { at, earlier, process });
         }
-        let (result, reply, outcome, echoes) = (NIL, NIL, Outcome::Info, false);
+        let result = NIL;
+        let reply = NIL;
+        let outcome = Outcome::Info;
+        let echoes = false;
         self.run.rows.push(Row { process, times, positions, request, key, value, result, reply, outcome, echoes });
     }
 
     #[inline]
     fn complete(&mut self, time: Time, at: usize, outcome: Outcome, [result, reply]: [u32; 2]) {
-        let (position, echoes) = (self.advance(time), result == NIL && self.run.operation(at).op.is_write_only());
+        let position = self.advance(time);
+        let echoes = result == NIL && self.run.operation(at).op.is_write_only();
         let row = &mut self.run.rows[at];
         (row.times[1], row.positions[1]) = (time, position);
         *row = Row { outcome, result, reply, echoes, ..*row };
@@ -129,7 +135,8 @@ impl Builder {
             (kind, _) => {
                 let position = self.advance(time);
                 if let EventKind::Complete(one) = &kind {
-                    let (at, process) = (position as usize, one.process);
+                    let at = position as usize;
+                    let process = one.process;
                     self.run.malformed.get_or_insert(match open.map(|row| self.run.rows[row].positions[0] as usize) {
                         Some(earlier) => Malformed::Different { at, earlier, process },
                         None => Malformed::NotInvoked { at, process },

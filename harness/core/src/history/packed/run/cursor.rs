@@ -53,7 +53,8 @@ impl<'a> Cursor<'a> {
     /// The text up to the end of a field, which may not be a valid value.
     #[inline]
     pub(super) fn value(&mut self) -> Option<&'a [u8]> {
-        let (start, mut depth) = (self.0, 0usize);
+        let start = self.0;
+        let mut depth = 0usize;
         loop {
             match self.0.first()? {
                 b',' | b'}' if depth == 0 => return Some(self.since(start)),

@@ -86,7 +86,8 @@ impl PackedRun {
     pub fn operation(&self, at: usize) -> OperationRef<'_> {
         let row = &self.rows[at];
         let value = |index: u32| self.values.get(index as usize);
-        let (request, reply) = (self.requests.get(row.request as usize), self.replies.get(row.reply as usize));
+        let request = self.requests.get(row.request as usize);
+        let reply = self.replies.get(row.reply as usize);
         let moment = |end: usize| Moment {
             index: row.positions[end].into(),
             time_ns: i64::try_from(row.times[end].0).ok(),
@@ -118,7 +119,8 @@ impl PackedRun {
 
     /// The size of the history. O(n).
     pub fn counts(&self) -> Counts {
-        let (mut outcomes, mut processes) = ([0; 3], HashSet::default());
+        let mut outcomes = [0; 3];
+        let mut processes = HashSet::default();
         let mut is_key = vec![false; self.values.len()];
         for row in &self.rows {
             outcomes[row.outcome as usize] += 1;
@@ -137,7 +139,9 @@ impl PackedRun {
 
     /// All events, in order.
     pub fn events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
-        let (mut next_row, mut next_other, mut open) = (0, 0, BinaryHeap::new());
+        let mut next_row = 0;
+        let mut next_other = 0;
+        let mut open = BinaryHeap::new();
         (0..self.event_count).map(move |position| {
             if self.positions.get(next_other) == Some(&position) {
                 next_other += 1;
@@ -160,8 +164,10 @@ impl PackedRun {
     }
 
     fn completion(&self, at: usize) -> Event {
-        let (row, one @ OperationRef { process, outcome, term, .. }) = (&self.rows[at], self.operation(at));
-        let (result, error) = (self.values[row.result as usize].clone(), one.error_name().map(Into::into));
+        let row = &self.rows[at];
+        let one @ OperationRef { process, outcome, term, .. } = self.operation(at);
+        let result = self.values[row.result as usize].clone();
+        let error = one.error_name().map(Into::into);
         let completion =
             Completion { process, outcome, op: one.op.cloned(), result, error, node: one.node.cloned(), term };
         Event { time: row.times[1], kind: EventKind::Complete(completion) }

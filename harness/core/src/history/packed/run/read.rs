@@ -35,7 +35,8 @@ pub(super) fn read_in_blocks(
     block_bytes: usize,
 ) -> Result<Option<PackedRun>, ReadError> {
     let mut source = Source { from, block_bytes, rest: Vec::new(), end: None };
-    let (mut builder, mut line_count) = (Builder::new(), 0);
+    let mut builder = Builder::new();
+    let mut line_count = 0;
     let fits = scan_all(&mut source, &mut |job| {
         if let Some(mut error) = job.error.take() {
             if let ReadError::Line { line, .. } = &mut error {
@@ -82,12 +83,15 @@ fn scan_all(
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS);
     std::thread::scope(|scope| {
         let start = |_| {
-            let ((to_scanner, jobs), (done, from_scanner)) = (channel::<Job>(), channel());
+            let (to_scanner, jobs) = channel::<Job>();
+            let (done, from_scanner) = channel();
             scope.spawn(move || jobs.iter().all(|job| done.send(job.scanned()).is_ok()));
             (to_scanner, from_scanner)
         };
         let scanners: Vec<_> = (0..threads).map(start).collect();
-        let (mut sent, mut appended, mut spare) = (0, 0, None);
+        let mut sent = 0;
+        let mut appended = 0;
+        let mut spare = None;
         loop {
             while sent < appended + threads * BLOCKS_PER_THREAD
                 && let Some(job) = first.take().or_else(|| source.fill(spare.take().unwrap_or_default()))

@@ -59,9 +59,11 @@ impl Block {
         self.values.push(Value::Nil);
         (self.nested_bytes, self.line_count) = (0, 0);
         let [values, requests, replies] = [(); 3].map(|()| Cache(HashMap::with_capacity(text.len() / 1024)));
-        let (pending, integers, stack) = ([None; PENDING], [NIL; INTEGERS], Vec::new());
-        let (mut scanner, mut start) =
-            (Scanner { block: self, values, requests, replies, pending, integers, stack }, 0);
+        let pending = [None; PENDING];
+        let integers = [NIL; INTEGERS];
+        let stack = Vec::new();
+        let mut scanner = Scanner { block: self, values, requests, replies, pending, integers, stack };
+        let mut start = 0;
         for end in memchr::memchr_iter(b'\n', text) {
             let line = &text[start..=end];
             start = end + 1;
@@ -164,7 +166,8 @@ impl<'t> Scanner<'t> {
             let client = hosts.map(|(host, node)| Client { host, node });
             Some(add(&mut self.block.requests, (client, Function::named(&name))))
         })?;
-        let (key, value) = (self.field(&mut line, br#","key":"#, NONE)?, self.field(&mut line, br#","value":"#, NIL)?);
+        let key = self.field(&mut line, br#","key":"#, NONE)?;
+        let value = self.field(&mut line, br#","value":"#, NIL)?;
         (line.0 == b"}\n").then_some(())?;
         self.pending[process.0 as usize % PENDING] = Some((process, line.since(op)));
         Some(Line::Invocation { time, process, request, key, value })

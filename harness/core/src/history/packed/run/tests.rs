@@ -16,15 +16,16 @@ fn generate(seed: u64) -> Vec<u8> {
         Seed(seed).decide(&[draws]).below(bound as u64) as usize
     };
     let mut pick = |texts: &'static str| texts.split('|').nth(below(texts.split('|').count())).unwrap();
-    let (mut text, mut open) = (String::new(), std::collections::BTreeMap::new());
+    let mut text = String::new();
+    let mut open = std::collections::BTreeMap::new();
     for time in 99_999_990..100_000_010 {
         let process = pick("0|1|1025|18446744073709551615");
         let mut field = |name| pick("|,N:V|,N:V").replace('N', &format!("{name:?}")).replace('V', pick(VALUES));
         let [key, value, result] = ["key", "value", "result"].map(&mut field);
         let fields = match open.remove(process) {
             Some(op) => {
-                let (outcome, reply) =
-                    (pick("ok|ok|fail|info"), pick(r#"|,"by":"n1","term":5|,"error":"a\n"|,"term":0"#));
+                let outcome = pick("ok|ok|fail|info");
+                let reply = pick(r#"|,"by":"n1","term":5|,"error":"a\n"|,"term":0"#);
                 format!(r#""complete","process":{process},"outcome":"{outcome}"{op}{result}{reply}"#)
             }
             None if pick("|a|b").is_empty() => r#""phase","phase":"main""#.into(),
@@ -36,7 +37,8 @@ fn generate(seed: u64) -> Vec<u8> {
         };
         text += &format!("{{\"time\":{time},\"type\":{fields}}}\n");
     }
-    let (at, mut bytes) = (below(text.len()), text.into_bytes());
+    let at = below(text.len());
+    let mut bytes = text.into_bytes();
     let byte = b"0019 \n\",}]\\a\xff:\t"[below(15)];
     match below(5) {
         0 => bytes[at] = byte,
@@ -50,7 +52,9 @@ fn generate(seed: u64) -> Vec<u8> {
 
 #[test]
 fn both_readers_give_the_same_events_operations_and_errors() {
-    let (mut paired, mut malformed, mut refused) = (0, 0, 0);
+    let mut paired = 0;
+    let mut malformed = 0;
+    let mut refused = 0;
     for seed in 0..20_000 {
         let text = generate(seed);
         let packed =

@@ -128,7 +128,8 @@ impl PacketFilter {
         for (flow, rule) in rules {
             let (chain, field) = flow.chain();
             for (action, share) in [(DROPPED, if rule.drop { ALL } else { 0 }), (LOST, rule.loss)] {
-                let (counter, condition) = (flow.counter(action), format!("numgen random mod {ALL} < {share}"));
+                let counter = flow.counter(action);
+                let condition = format!("numgen random mod {ALL} < {share}");
                 let condition = if share == ALL { "" } else { &condition };
                 if share > 0 {
                     // Writing to a `String` cannot fail.
@@ -161,7 +162,8 @@ impl PacketFilter {
             found.and_then(|share| share.parse::<u32>().ok()).unwrap_or(0)
         };
         let inspect = |flow: &PeerFlow| {
-            let (dropped, lost) = (flow.counter(DROPPED), flow.counter(LOST));
+            let dropped = flow.counter(DROPPED);
+            let lost = flow.counter(LOST);
             let rule = Rule { drop: share(&dropped) > 0, loss: share(&lost), ..Rule::OPEN };
             (rule, LinkCounters { dropped: counted(&dropped), lost: counted(&lost), ..LinkCounters::default() })
         };

@@ -99,7 +99,8 @@ fn forget_connections(peers: &[Ipv4Addr]) -> Result<usize, Error> {
 fn ssh_local_address() -> Result<SocketAddrV4, String> {
     let fields = std::env::var("SSH_CONNECTION").unwrap_or_default();
     let mut fields = fields.split(' ').skip(2);
-    let (address, port) = (fields.next().unwrap_or_default(), fields.next().and_then(|port| port.parse().ok()));
+    let address = fields.next().unwrap_or_default();
+    let port = fields.next().and_then(|port| port.parse().ok());
     match (address.parse::<IpAddr>().map(|address| address.to_canonical()), port) {
         (Ok(IpAddr::V4(address)), Some(port)) if !address.is_loopback() => Ok(SocketAddrV4::new(address, port)),
         _ => Err(format!(

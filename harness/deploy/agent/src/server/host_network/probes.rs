@@ -51,7 +51,8 @@ impl ProbeSocket {
     /// If the address is not local, or the port is in use.
     pub(crate) fn new(address: Ipv4Addr) -> io::Result<ProbeSocket> {
         let socket = UdpSocket::bind((address, PROBE_PORT))?;
-        let (listening, arrivals) = (socket.try_clone()?, Arc::<BurstArrivals>::default());
+        let listening = socket.try_clone()?;
+        let arrivals = Arc::<BurstArrivals>::default();
         let shared = arrivals.clone();
         // This thread runs until the agent exits.
         thread::spawn(move || listen(&listening, &shared));

@@ -35,7 +35,8 @@ struct Tracer {
 
 impl Tracer {
     fn hold(tid: u32) -> io::Result<Tracer> {
-        let ((release, released), (report, outcome)) = (mpsc::channel(), mpsc::channel());
+        let (release, released) = mpsc::channel();
+        let (report, outcome) = mpsc::channel();
         let work = move || {
             let target = Pid::from_raw(tid as i32);
             let seized = ptrace::seize(target, ptrace::Options::empty()).and_then(|()| ptrace::interrupt(target));
@@ -80,7 +81,8 @@ impl LocalProcess {
         }
         let before = self.run_times();
         thread::sleep(SAMPLE_TIME);
-        let (after, paused) = (self.run_times(), self.target.paused.lock());
+        let after = self.run_times();
+        let paused = self.target.paused.lock();
         let mut stalls = self.stalls.lock();
         let free = after.iter().filter(|(tid, _)| stalls.iter().all(|stall| stall.tid != **tid));
         let (busy, idle): (Vec<_>, Vec<_>) = free.partition(|(tid, time)| before.get(tid) != Some(time));

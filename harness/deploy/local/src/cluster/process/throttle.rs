@@ -29,7 +29,8 @@ pub(super) struct Throttler {
 
 impl Throttler {
     fn start(process: Arc<SignalTarget>, DutyCycle { share, slice }: DutyCycle) -> io::Result<Throttler> {
-        let (parts, stopping) = (Arc::new(AtomicU32::new(share)), Arc::new(AtomicBool::new(false)));
+        let parts = Arc::new(AtomicU32::new(share));
+        let stopping = Arc::new(AtomicBool::new(false));
         let shared = (parts.clone(), stopping.clone());
         let work = move || {
             let began = Instant::now();
@@ -100,8 +101,10 @@ impl LocalProcess {
 
     /// Samples the process's activity, blocking for `duration`.
     pub fn watch(&self, duration: Duration) -> ProcessActivity {
-        let (began, before) = (Instant::now(), self.cpu_time());
-        let (mut samples, mut stopped) = (0_u32, 0_u32);
+        let began = Instant::now();
+        let before = self.cpu_time();
+        let mut samples = 0_u32;
+        let mut stopped = 0_u32;
         while began.elapsed() < duration {
             samples += 1;
             stopped += u32::from(self.state() == ProcessState::Stopped);

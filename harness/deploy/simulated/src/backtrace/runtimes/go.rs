@@ -40,7 +40,8 @@ pub(in crate::backtrace) fn blocked(unwinder: &mut Unwinder, cx: &Context, pid: 
     ];
 
     let [list, length] = memory.get::<[u64; 2]>(all.start, 0).unwrap_or_default();
-    let (mut places, mut found) = (BTreeSet::new(), Vec::new());
+    let mut places = BTreeSet::new();
+    let mut found = Vec::new();
     for index in 0..length.min(MAX_GOROUTINES) {
         let Some(registers) = memory.pointer(list, 8 * index).and_then(|g| saved_registers(memory, g)) else {
             continue;

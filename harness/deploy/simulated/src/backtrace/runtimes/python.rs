@@ -104,7 +104,8 @@ pub(in crate::backtrace) fn own_frames(unwinder: &mut Unwinder, cx: &Context, ti
     let python = Python { memory, layout, runtime: runtime.start, code_type: code_type.start };
 
     let standard_library = format!("/lib/python3.{minor_version}/");
-    let (mut next, mut frames) = (python.innermost_frame(cx.registers(tid).fs_base), Vec::new());
+    let mut next = python.innermost_frame(cx.registers(tid).fs_base);
+    let mut frames = Vec::new();
     for _ in 0..MAX_FRAMES {
         let Some(frame) = next else { break };
         next = memory.pointer(frame, python.layout.caller);
@@ -162,7 +163,8 @@ impl Python<'_> {
         const ASCII: u8 = 1 << 6;
         let string = self.memory.pointer(address, offset)?;
         let flags: u8 = self.memory.get(string, STRING_FLAGS)?;
-        let (width, header) = (flags >> 2 & 7, self.layout.string_headers[usize::from(flags & ASCII == 0)]);
+        let width = flags >> 2 & 7;
+        let header = self.layout.string_headers[usize::from(flags & ASCII == 0)];
         let length: u64 = self.memory.get(string, LENGTH)?;
         if !matches!(width, 1 | 2 | 4) || length > Memory::MAX_NAME_LENGTH {
             return None;
@@ -181,7 +183,8 @@ impl Python<'_> {
 /// the table: only the first byte of each entry has its highest bit set.
 fn line_offset(table: &[u8], instruction: u64) -> Option<i64> {
     const NO_LOCATION: u8 = 15;
-    let (mut line, mut end) = (0, 0);
+    let mut line = 0;
+    let mut end = 0;
     for entry in table.chunk_by(|_, byte| byte & 0x80 == 0) {
         let kind = entry[0] >> 3 & 15;
         line += match kind {

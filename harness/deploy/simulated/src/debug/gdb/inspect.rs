@@ -19,7 +19,8 @@ const MAX_OPEN_FILES: u64 = 1024;
 
 /// The general, x87 and SSE registers.
 pub(super) fn registers(cx: &Context, tid: Tid) -> Option<Vec<u8>> {
-    let (r, fxsave) = (cx.registers(tid), cx.float_registers(tid).ok()?);
+    let r = cx.registers(tid);
+    let fxsave = cx.float_registers(tid).ok()?;
     let low = [r.rax, r.rbx, r.rcx, r.rdx, r.rsi, r.rdi, r.rbp, r.rsp];
     let high = [r.r8, r.r9, r.r10, r.r11, r.r12, r.r13, r.r14, r.r15, r.rip];
     let mut bytes: Vec<u8> = low.into_iter().chain(high).flat_map(u64::to_le_bytes).collect();
@@ -29,7 +30,8 @@ pub(super) fn registers(cx: &Context, tid: Tid) -> Option<Vec<u8>> {
     bytes.extend(fxsave[32..160].chunks(16).flat_map(|stack| &stack[..10]));
     // `fxsave` records only whether a register is empty.
     let tags = (0..8).filter(|index| fxsave[4] >> index & 1 == 0).fold(0u16, |tags, index| tags | 3 << (2 * index));
-    let (tags, field) = (tags.to_le_bytes(), |at: usize, length: usize| &fxsave[at..at + length]);
+    let tags = tags.to_le_bytes();
+    let field = |at: usize, length: usize| &fxsave[at..at + length];
     for control in [field(0, 2), field(2, 2), &tags, field(12, 4), field(8, 4), field(20, 4), field(16, 4), field(6, 2)]
     {
         bytes.extend(control.iter().chain(&[0; 2]).take(4));
@@ -41,7 +43,8 @@ pub(super) fn registers(cx: &Context, tid: Tid) -> Option<Vec<u8>> {
 
 /// The readable start of a range of memory.
 pub(super) fn memory(cx: &Context, pid: Pid, start: u64, length: u64) -> Option<Vec<u8>> {
-    let (mut bytes, end) = (Vec::new(), start.checked_add(length.min(MAX_PACKET_BYTES as u64 / 2))?);
+    let mut bytes = Vec::new();
+    let end = start.checked_add(length.min(MAX_PACKET_BYTES as u64 / 2))?;
     let mut address = start;
     while address < end {
         let mut part = vec![0; (end - address).min(PAGE - address % PAGE) as usize];
@@ -114,7 +117,8 @@ impl Files {
                 with_data(&data[..length])
             }
             ("fstat", arguments) => {
-                let ([number], mut stat) = (numbers(arguments)?, [0; 64]);
+                let [number] = numbers(arguments)?;
+                let mut stat = [0; 64];
                 stat[8..12].copy_from_slice(&(libc::S_IFREG | 0o444).to_be_bytes());
                 stat[28..36].copy_from_slice(&self.0.get(&number)?.metadata().ok()?.len().to_be_bytes());
                 with_data(&stat)

@@ -121,7 +121,8 @@ impl Session {
 
     /// Applies a list of `ACTION[:THREAD]`. The only signal that it may name is the one that has been reported.
     fn resume(&mut self, cx: &mut Context, actions: &str) -> Option<()> {
-        let (mut stepping, mut threads) = (None, Vec::new());
+        let mut stepping = None;
+        let mut threads = Vec::new();
         for action in actions.split(';') {
             let (action, thread) = action.split_once(':').map_or((action, None), |(a, id)| (a, parse_thread(id)));
             match action.split_at_checked(1)? {
@@ -163,7 +164,8 @@ impl Session {
             }
             ("T", thread) => own_thread(thread).map(|_| "OK".into())?,
             (action @ ("Z" | "z"), place) if place.starts_with("0,") => {
-                let ([_, address, _], is_set) = (numbers(place)?, action == "Z");
+                let [_, address, _] = numbers(place)?;
+                let is_set = action == "Z";
                 cx.set_breakpoint(pid, address, is_set).ok()?;
                 _ = if is_set { self.breakpoints.insert(address) } else { self.breakpoints.remove(&address) };
                 "OK".into()

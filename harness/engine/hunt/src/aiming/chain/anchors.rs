@@ -100,7 +100,8 @@ impl Chain<'_> {
     /// Whether a fault of this kind may start while the active ones last.
     pub(super) fn may_overlap(&self, kind: Kind) -> bool {
         let active: Vec<Kind> = self.active.iter().map(|active| self.kind_of(active.number)).collect();
-        let (overlap, mut max_active) = (self.space.plan.overlap as usize, self.space.tuning.max_active as usize);
+        let overlap = self.space.plan.overlap as usize;
+        let mut max_active = self.space.tuning.max_active as usize;
         if self.space.limits_admin && (kind.is_admin() || active.iter().any(|other| other.is_admin())) {
             max_active = max_active.min(overlap);
         }

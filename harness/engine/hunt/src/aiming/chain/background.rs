@@ -11,7 +11,8 @@ const LATENCY_RANGE: f64 = 15.0;
 impl Chain<'_> {
     /// Gives some rounds a slow network, slow disks or drifting clocks from the origin on.
     pub(in crate::aiming) fn add_background(&mut self) {
-        let (space, tuning) = (self.space, &self.space.tuning);
+        let space = self.space;
+        let tuning = &self.space.tuning;
         if space.is_free(Kind::Delay) && self.random.uses(tuning.background_share) {
             let effect = constant_delay(self.failovers(tuning.max_latency / LATENCY_RANGE, tuning.max_latency));
             let grudge = Grudge::Between { groups: vec![(Selector::All, Selector::All)], one_way: false };

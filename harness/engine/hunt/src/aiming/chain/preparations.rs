@@ -13,7 +13,8 @@ const MIN_HOLD: f64 = 0.52;
 impl Chain<'_> {
     /// Appends a fault to the chain. An exact one must strike at `start`, and others may follow a preparation.
     pub(super) fn add(&mut self, mut start: Start, mut fault: Fault, duration: Duration, is_exact: bool) -> Option<()> {
-        let (space, kind) = (self.space, fault.kind());
+        let space = self.space;
+        let kind = fault.kind();
         let may_congest = space.has_leader() && space.is_free(Kind::Delay) && space.is_free(Kind::Partition);
         if kind == Kind::Delay && may_congest && self.random.uses(space.tuning.congestion_share) {
             return self.congest(start);
@@ -45,7 +46,8 @@ impl Chain<'_> {
     /// queue fills. Then its own messages are lost, so it still receives replies while the others replace it.
     fn congest(&mut self, mut start: Start) -> Option<()> {
         let space = self.space;
-        let (steps, step) = (self.random.pick(&[1, 2, 4, 6]), self.failovers(0.35, 0.8));
+        let steps = self.random.pick(&[1, 2, 4, 6]);
+        let step = self.failovers(0.35, 0.8);
         let duration = self.failovers(space.tuning.max_lasting / 2.0, space.tuning.max_lasting);
         for done in 1..=steps {
             let delay = space.one_way(Selector::Followers, Selector::Leader, constant_delay(step * done));

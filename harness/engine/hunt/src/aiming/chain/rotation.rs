@@ -29,7 +29,8 @@ impl Chain<'_> {
 
     /// Isolates each leader for about a failover, or else one minority after another, with restarts of the shared nodes.
     fn isolate_in_turn(&mut self, mut at: Duration, follows_leader: bool) {
-        let (space, tuning) = (self.space, &self.space.tuning);
+        let space = self.space;
+        let tuning = &self.space.tuning;
         let order = self.random.shuffled(space.members.len());
         // The nodes are in the order: the new minority, the shared nodes, the old minority.
         let mut nodes: Vec<Host> = order.into_iter().map(|index| space.members[index].clone()).collect();

@@ -73,7 +73,8 @@ impl Reduction<'_> {
         if hits == 0 {
             return None;
         }
-        let (shrunk, mut best) = (self.variant(), (self.measure(hits, hits), self.variant()));
+        let shrunk = self.variant();
+        let mut best = (self.measure(hits, hits), self.variant());
         for change in CHANGES {
             if is_reliable(best.0) {
                 break;
@@ -117,7 +118,8 @@ impl Reduction<'_> {
 
     /// Counts the runs near the best one, in their order, until `hits` of them have shown the violation.
     fn measure(&self, hits: u32, max_runs: u32) -> Rate {
-        let (shrinker, mut rate) = (self.shrinker, Rate::default());
+        let shrinker = self.shrinker;
+        let mut rate = Rate::default();
         let Some(situation) = &self.best.outcome.situation else { return rate };
         let nearby = Neighbourhood::new(&self.best.scenario, shrinker.anomaly, situation);
         let finished = Mutex::new((Rate::default(), BTreeMap::new()));
@@ -175,7 +177,8 @@ impl Reduction<'_> {
     }
 
     fn aimed(&self) -> Option<Candidate> {
-        let (mut candidate, events) = (self.current(), self.best.outcome.events.as_ref()?);
+        let mut candidate = self.current();
+        let events = self.best.outcome.events.as_ref()?;
         let fixed =
             candidate.faults.iter_mut().filter(|timed| timed.when.is_none() && timed.fault.selector().is_some());
         let timed = fixed.max_by_key(|timed| timed.at)?;

@@ -51,7 +51,8 @@ impl Reduction<'_> {
 
     /// One round with the `count` faults that came last before the violation. `None` if there were fewer.
     pub(super) fn with_last_faults(&self, count: usize) -> Option<Candidate> {
-        let (landmarks, mut order) = (&self.landmarks, self.order());
+        let landmarks = &self.landmarks;
+        let mut order = self.order();
         // A trigger that is set before the violation can fire after it, or never.
         order.retain(|number| match landmarks.starts.get(number) {
             Some(start) => landmarks.violation.is_none_or(|violation| *start <= violation),

@@ -14,7 +14,8 @@ use crate::hunt::programs::sizes;
 ///
 /// With faults or a quorum, the size keeps its parity, so that majorities and ties stay what they were.
 pub(super) fn smaller(current: &Candidate) -> Option<Candidate> {
-    let (scenario, target) = (&current.scenario, &current.scenario.target);
+    let scenario = &current.scenario;
+    let target = &current.scenario.target;
     let quorum = sizes::quorum(target);
     let step = if current.faults.is_empty() && quorum.is_none() { 1 } else { 2 };
     let min = if quorum.is_some() { 3 } else { 1 };

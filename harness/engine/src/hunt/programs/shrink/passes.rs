@@ -60,7 +60,8 @@ impl Reduction<'_> {
 
     /// Starts no run of `pass` after `time`. Returns whether the pass has finished.
     pub(super) fn run_until(&mut self, time: Duration, pass: impl FnOnce(&mut Self)) -> bool {
-        let (limit, had_time) = (self.time, self.best.complete);
+        let limit = self.time;
+        let had_time = self.best.complete;
         self.time = time.min(limit);
         pass(self);
         let has_finished = self.best.complete;
@@ -122,7 +123,8 @@ impl Reduction<'_> {
             return;
         }
         // The violation has no time, or only the final reads reveal it. Bisection finds the last fault that it needs.
-        let (mut needed, mut enough) = (0, self.current().faults.len());
+        let mut needed = 0;
+        let mut enough = self.current().faults.len();
         while self.is_exact && enough > needed + 1 {
             let middle = (needed + enough) / 2;
             if self.accept_prefix(self.prefix(middle)) { enough = middle } else { needed = middle }
@@ -139,7 +141,8 @@ impl Reduction<'_> {
 
     /// The first `count` faults of the best run, followed by the time that the cluster gets to settle.
     fn prefix(&self, count: usize) -> Candidate {
-        let (current, order) = (self.current(), self.order());
+        let current = self.current();
+        let order = self.order();
         let kept = current.with_faults(|timed| order.iter().take(count).any(|number| *number == timed.number));
         let quiet = if self.first.is_liveness() { self.first.quiet } else { MARGIN };
         let end = self.landmarks.last_heal(&kept.faults) + quiet;
@@ -162,7 +165,8 @@ impl Reduction<'_> {
 
     /// The best run as a candidate whose faults name their victims.
     pub(super) fn pinned(&self) -> Candidate {
-        let (mut current, names) = (self.current(), self.best.scenario.node_names());
+        let mut current = self.current();
+        let names = self.best.scenario.node_names();
         current.faults.iter_mut().for_each(|timed| pin_victims(timed, &self.best.outcome.injections, &names));
         current
     }
@@ -186,7 +190,8 @@ impl Reduction<'_> {
     fn restore_settings(&mut self) {
         let written = self.shrinker.written;
         for name in settings::changed(&self.best.scenario.target, written) {
-            let (current, target) = (self.current(), settings::restored(&self.best.scenario.target, written, name));
+            let current = self.current();
+            let target = settings::restored(&self.best.scenario.target, written, name);
             self.adopt_lighter(Vec::from_iter(
                 target.map(|target| current.edited(|scenario| scenario.target = target)),
             ));
@@ -215,7 +220,8 @@ impl Reduction<'_> {
 
     fn lower_rate(&mut self, min: f64) {
         while self.operations() > FEW_OPERATIONS && !self.best.scenario.workload.has_own_pace() {
-            let (current, operations) = (self.current(), self.operations());
+            let current = self.current();
+            let operations = self.operations();
             let measured = f64::from(operations) / current.scenario.duration.as_secs_f64();
             let rate = current.scenario.workload.rate().unwrap_or(measured);
             let mut rates: Vec<f64> = [8.0, 2.0].map(|factor| (rate / factor).round().max(min)).into();

@@ -57,7 +57,8 @@ impl Reduction<'_> {
     /// Tries the last round alone, and returns whether it fails. The cluster is younger then, so its events differ, and it
     /// is unknown whether the faults should keep their times or their triggers.
     fn keep_last_round(&mut self) -> bool {
-        let (last, movable) = ([self.last_round()], self.movable());
+        let last = [self.last_round()];
+        let movable = self.movable();
         // A fault in the start-up has no time in the main phase.
         let timed =
             movable.detached(&self.landmarks, |timed| self.landmarks.start(timed).is_some_and(|at| !at.is_zero()));
@@ -72,7 +73,8 @@ impl Reduction<'_> {
 
     /// Tries the last few rounds, which is cheaper than the halves with which delta debugging begins.
     fn keep_last_rounds(&mut self) {
-        let (count, movable) = (self.round_count(), self.movable());
+        let count = self.round_count();
+        let movable = self.movable();
         let mut candidates = Vec::new();
         for kept in [2, 4].into_iter().filter(|kept| kept * 2 < count) {
             candidates.push(self.with_first_leader(movable.with_rounds(&Vec::from_iter(count - kept..count))));
@@ -90,7 +92,8 @@ impl Reduction<'_> {
                 return None;
             }
             let mut rests: Vec<Vec<usize>> = cuts.map(|cut| cut.rest()).filter(|rest| !rest.is_empty()).collect();
-            let (current, mut candidates) = (self.movable(), Vec::new());
+            let current = self.movable();
+            let mut candidates = Vec::new();
             for rest in &rests {
                 let mut kept: Vec<usize> = (0..left.len()).filter(|index| rest.contains(&left[*index])).collect();
                 kept.push(left.len());
@@ -138,7 +141,8 @@ impl Reduction<'_> {
 impl Candidate {
     /// A copy with only these rounds, in ascending order.
     fn with_rounds(&self, kept: &[usize]) -> Candidate {
-        let (rounds, mut candidate) = (self.scenario.rounds(), self.clone());
+        let rounds = self.scenario.rounds();
+        let mut candidate = self.clone();
         let mut faults = split_and_clip(rounds, &self.faults);
         let faults = kept.iter().map(|round| std::mem::take(&mut faults[*round])).collect();
         candidate.faults = rounds.join(faults);

@@ -30,7 +30,8 @@ struct FakeSimulator {
 
 impl FakeSimulator {
     fn outcome(&self, scenario: &Scenario) -> RunOutcome {
-        let (checker, signatures) = ("fake".into(), vec![String::new()]);
+        let checker = "fake".into();
+        let signatures = vec![String::new()];
         let check = FailedCheck::new(checker, signatures, self.class, String::new());
         let operations = [(scenario.workload.rate().unwrap() * scenario.duration.as_secs_f64()) as u32, 0, 0];
         let failed = Vec::from_iter((self.fails)(scenario).map(|_| check));
@@ -89,7 +90,8 @@ fn reduce(
     fails: fn(&Scenario) -> Option<Duration>,
     steps: fn(&Shrinker<'_>, &mut ShrunkRun),
 ) -> (Scenario, Scenario, Vec<Scenario>) {
-    let (engine, plugins) = (&Engine::new(Registry::standard()), &plugins());
+    let engine = &Engine::new(Registry::standard());
+    let plugins = &plugins();
     let load = "workload: {kind: register, rate: 200, concurrency: 8}, duration: 40s, seed: 1";
     let yaml = format!("{{target: {{kind: paxos, nodes: 5}}, {load}, {keys}}}");
     let original = Scenario::parse(&yaml, "t", &[], plugins).unwrap();

@@ -18,9 +18,11 @@ const EVENT_BYTES: u64 = 12;
 impl Kernel {
     pub(super) fn epoll_control(&mut self, machine: &mut impl Machine, call: &Call) -> Result<Outcome, Errno> {
         let [instance, operation, fd, event, ..] = call.args;
-        let (operation, fd) = (operation as u32, fd as i32);
+        let operation = operation as u32;
+        let fd = fd as i32;
         let [events, low, high] = if operation == DELETE { [0; 3] } else { machine.get::<[u32; 3]>(event)? };
-        let (epoll, file) = (self.resolve(machine, call, instance as i32)?, self.resolve(machine, call, fd)?);
+        let epoll = self.resolve(machine, call, instance as i32)?;
+        let file = self.resolve(machine, call, fd)?;
         let is_nested = matches!(self.files[file].kind, Kind::Epoll(_));
         if let Kind::Plain = self.files[file].kind {
             return Err(EPERM);
@@ -48,7 +50,8 @@ impl Kernel {
             (ADD, None) => {}
             _ => return Err(EINVAL),
         }
-        let (events, current) = (events | POLLERR | POLLHUP, self.events(machine, file)?);
+        let events = events | POLLERR | POLLHUP;
+        let current = self.events(machine, file)?;
         let owner = Owner::Epoll { epoll, fd, data: u64::from(high) << 32 | u64::from(low) };
         let entry = existing.map_or_else(|| self.add_watch(file, owner, events), Ok)?;
         (self.watches[entry].owner, self.watches[entry].events) = (owner, events);
@@ -117,7 +120,8 @@ impl Kernel {
     }
 
     pub(super) fn epoll_wait(&mut self, machine: &mut impl Machine, call: &Call) -> Result<Outcome, Errno> {
-        let (output, capacity) = (call.args[1], call.args[2] as i32);
+        let output = call.args[1];
+        let capacity = call.args[2] as i32;
         let wait = self.poll_wait(machine, call)?;
         let epoll = self.file_of(call).map_or_else(|| self.resolve(machine, call, call.args[0] as i32), Ok)?;
         if !(1..=i32::MAX / EVENT_BYTES as i32).contains(&capacity) || !matches!(self.files[epoll].kind, Kind::Epoll(_))

@@ -136,7 +136,8 @@ impl Kernel {
             Some(Wake::Deadline) => return Err(ETIMEDOUT),
             _ => {}
         }
-        let (deadline, key) = (self.futex_deadline(machine, call)?, key(machine, call, call.args[0])?);
+        let deadline = self.futex_deadline(machine, call)?;
+        let key = key(machine, call, call.args[0])?;
         if machine.get::<u32>(call.args[0])? != call.args[2] as u32 {
             return Err(EAGAIN);
         }
@@ -151,8 +152,10 @@ impl Kernel {
     fn requeue(&mut self, machine: &impl Machine, call: &Call) -> Result<i64, Errno> {
         let [address, _, wake_count, move_count, target, expected] = call.args;
         let limit = |count: u64| u32::try_from(count as i32).map_err(|_| EINVAL);
-        let (wake_count, move_count) = (limit(wake_count)?, limit(move_count)?);
-        let (source, target) = (key(machine, call, address)?, key(machine, call, target)?);
+        let wake_count = limit(wake_count)?;
+        let move_count = limit(move_count)?;
+        let source = key(machine, call, address)?;
+        let target = key(machine, call, target)?;
         if operation(call) == CMP_REQUEUE && machine.get::<u32>(address)? != expected as u32 {
             return Err(EAGAIN);
         }
@@ -169,10 +172,12 @@ impl Kernel {
 
     fn wake_op(&mut self, machine: &impl Machine, call: &Call) -> Result<i64, Errno> {
         let [first, _, first_count, second_count, second, encoded] = call.args;
-        let (first_key, second_key) = (key(machine, call, first)?, key(machine, call, second)?);
+        let first_key = key(machine, call, first)?;
+        let second_key = key(machine, call, second)?;
         // From the top: a shift flag, 3 bits of operation, 4 of comparison, and two signed 12-bit arguments.
         let encoded = encoded as i32;
-        let (operand, bound) = (encoded << 8 >> 20, encoded << 20 >> 20);
+        let operand = encoded << 8 >> 20;
+        let bound = encoded << 20 >> 20;
         let operand = if encoded < 0 { 1 << (operand & 31) } else { operand };
         let old: i32 = machine.get(second)?;
         let results = [operand, old.wrapping_add(operand), old | operand, old & !operand, old ^ operand];
@@ -186,7 +191,8 @@ impl Kernel {
 
     /// Acquires a priority-inheritance futex. The simulation has no priorities, so it is a plain lock.
     fn lock(&mut self, machine: &impl Machine, call: &Call) -> Result<Outcome, Errno> {
-        let (address, caller) = (call.args[0], self.threads[call.thread].local_tid);
+        let address = call.args[0];
+        let caller = self.threads[call.thread].local_tid;
         let word: u32 = machine.get(address)?;
         match (word & OWNER) as Tid {
             0 => machine.put(address, &(word | caller as u32)).map(|()| Outcome::Return(0)),
@@ -194,7 +200,8 @@ impl Kernel {
             _ if operation(call) == TRYLOCK_PI => Err(EAGAIN),
             _ if call.woken == Just(Wake::Deadline) => Err(ETIMEDOUT),
             _ => {
-                let (deadline, key) = (self.futex_deadline(machine, call)?, key(machine, call, address)?);
+                let deadline = self.futex_deadline(machine, call)?;
+                let key = key(machine, call, address)?;
                 machine.put(address, &(word | WAITERS))?;
                 self.join_futex(call.thread, key, ANY);
                 Ok(Outcome::Park(Wait {
@@ -208,7 +215,8 @@ impl Kernel {
 
     /// Releases a priority-inheritance futex. All waiters compete for it, and the losers set [`WAITERS`] again.
     fn unlock(&mut self, machine: &impl Machine, call: &Call) -> Result<i64, Errno> {
-        let (address, key) = (call.args[0], key(machine, call, call.args[0])?);
+        let address = call.args[0];
+        let key = key(machine, call, call.args[0])?;
         if machine.get::<u32>(address)? & OWNER != self.threads[call.thread].local_tid as u32 {
             return Err(EPERM);
         }

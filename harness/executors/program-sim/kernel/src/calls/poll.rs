@@ -110,11 +110,14 @@ impl Kernel {
             return Err(EINVAL);
         }
         for start in (0..count).step_by(BATCH as usize) {
-            let (address, length) = (call.args[0].wrapping_add(start * 8), (count - start).min(BATCH) as usize);
-            let (mut entries, mut is_changed) = ([0u64; BATCH as usize], false);
+            let address = call.args[0].wrapping_add(start * 8);
+            let length = (count - start).min(BATCH) as usize;
+            let mut entries = [0u64; BATCH as usize];
+            let mut is_changed = false;
             machine.read(address, &mut bytes_of_mut(&mut entries)[..length * 8])?;
             for entry in &mut entries[..length] {
-                let (fd, events) = (*entry as i32, u32::from((*entry >> 32) as u16) | POLLERR | POLLHUP);
+                let fd = *entry as i32;
+                let events = u32::from((*entry >> 32) as u16) | POLLERR | POLLHUP;
                 let result = u64::from(if fd < 0 { 0 } else { visit(self, machine, fd, events)? });
                 is_changed |= *entry >> 48 != result;
                 *entry = *entry << 16 >> 16 | result << 48;
@@ -164,7 +167,8 @@ impl Kernel {
         for start in (0..count).step_by(64) {
             let address =
                 |set: usize| Some(call.args[1 + set]).filter(|at| *at != 0).map(|at| at.wrapping_add(start as u64 / 8));
-            let (mut given, mut found) = ([0u64; 3], [0u64; 3]);
+            let mut given = [0u64; 3];
+            let mut found = [0u64; 3];
             for (set, word) in given.iter_mut().enumerate() {
                 *word = address(set).map_or(Ok(0), |address| machine.get(address))?;
             }

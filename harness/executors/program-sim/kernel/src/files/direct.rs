@@ -216,7 +216,8 @@ impl Kernel {
         let unread = self.files[peer].unread() as u32 + length;
         self.messages.journal.push(Delivery { sender, length, unread, sent, arrived: due })?;
         self.messages.delivered += 1;
-        let (mut output, mut input) = (self.files[sender].output, self.files[peer].input);
+        let mut output = self.files[sender].output;
+        let mut input = self.files[peer].input;
         let mut payloads = self.messages.payloads;
         // A failure ends the simulation.
         let _ = self.transfer(&mut output, length as usize, [&mut input, &mut payloads]);

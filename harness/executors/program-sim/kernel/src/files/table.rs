@@ -66,7 +66,8 @@ impl Kernel {
 
     /// The file behind a descriptor, if the table has it.
     pub fn lookup(&self, process: ProcessId, fd: i32) -> Option<FileId> {
-        let (fd, table) = (usize::try_from(fd).ok()?, &self.tables[self.processes[process].table]);
+        let fd = usize::try_from(fd).ok()?;
+        let table = &self.tables[self.processes[process].table];
         self.leaves[(*table.leaves.get(fd / WIDTH)?)?].files[fd % WIDTH]
     }
 

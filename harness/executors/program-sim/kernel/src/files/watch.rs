@@ -103,7 +103,8 @@ impl Kernel {
     pub fn notify(&mut self, file: FileId, events: u32) {
         // A woken thread drops all its watches, which may include the next one and the last reference to the file.
         self.retain(file);
-        let (mut previous, mut next) = (None, self.files[file].watches);
+        let mut previous = None;
+        let mut next = self.files[file].watches;
         while let Some(id) = next {
             let watch = &self.watches[id];
             match watch.owner {

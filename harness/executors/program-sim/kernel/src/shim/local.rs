@@ -77,7 +77,8 @@ impl Machine for Local {
 
     fn path_of(&self, fd: i32, path: &mut [u8]) -> usize {
         const DIRECTORY: &[u8] = b"/proc/self/fd/";
-        let (mut link, mut rest) = ([0; 32], fd as u32);
+        let mut link = [0; 32];
+        let mut rest = fd as u32;
         link[..DIRECTORY.len()].copy_from_slice(DIRECTORY);
         for digit in link[DIRECTORY.len()..][..=rest.max(1).ilog10() as usize].iter_mut().rev() {
             (*digit, rest) = (b'0' + (rest % 10) as u8, rest / 10);

@@ -53,7 +53,8 @@ extern "C" fn run(frame: &mut Frame, word: *const AtomicU32) -> HandOver {
             id
         }
         None => {
-            let (number, args) = (frame[RAX] as i32 as i64, core::array::from_fn(|index| frame[index]));
+            let number = frame[RAX] as i32 as i64;
+            let args = core::array::from_fn(|index| frame[index]);
             let current = kernel.current().filter(|id| Kernel::handles(number, &args) && kernel.may_use_shim(*id));
             let Some(id) = current else { return RETURN };
             kernel.trace.shim_calls += 1;

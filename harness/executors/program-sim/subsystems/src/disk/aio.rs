@@ -143,7 +143,8 @@ impl Aio {
     }
 
     fn setup(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-        let (reserved, output) = (u64::from(call.args[0] as u32), call.args[1]);
+        let reserved = u64::from(call.args[0] as u32);
+        let output = call.args[1];
         if cx.get::<u64>(call.tid, output)? != 0 || reserved == 0 || reserved > 4 * MAX_EVENTS {
             return Err(Errno(libc::EINVAL));
         }
@@ -173,7 +174,8 @@ impl Aio {
 
     /// The progress of a parked call is the number of submitted requests.
     fn submit(&mut self, cx: &mut Context, call: &Call, id: QueueId, mounts: &Mounts) -> Result<Outcome, Errno> {
-        let (count, mut done) = (call.args[1], call.progress);
+        let count = call.args[1];
+        let mut done = call.progress;
         if done == 0 && (self.open_queue(id).is_err() || (count as i64) < 0) {
             return Err(Errno(libc::EINVAL));
         }
@@ -222,7 +224,9 @@ impl Aio {
             (false, true) => draw_latency(cx, call, position, DIRECT_LATENCY),
             (false, false) => 0,
         };
-        let (healthy, mut latency, mut added) = (cx.now() + base, Latency::default(), 0);
+        let healthy = cx.now() + base;
+        let mut latency = Latency::default();
+        let mut added = 0;
         if let Some(mount) = mount_of(mounts, request.file.0) {
             latency = mount.rule_latency(Some(request.file.1))?;
             added = mount.added_latency(&mut latency);

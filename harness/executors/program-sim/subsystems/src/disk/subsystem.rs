@@ -108,7 +108,8 @@ impl DiskSubsystem {
         self.slowed.remove(&call.tid);
         self.in_flight.remove(&(call.pid, call.tid));
         if let (libc::SYS_msync, Some(mount)) = (call.number, self.mounts.get(&call.host)) {
-            let (thread, args) = (call.tid as u32, call.args);
+            let thread = call.tid as u32;
+            let args = call.args;
             mount.worker.run(move |disk| disk.before_msync(thread, args))?;
         }
         if !matches!(call.number, libc::SYS_sync | libc::SYS_syncfs) {

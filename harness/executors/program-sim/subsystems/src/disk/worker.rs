@@ -37,7 +37,8 @@ impl Worker {
     pub(crate) fn mount(directory: &Path, clock: VirtualClock, queue: SharedDiskQueue) -> Result<Self, Error> {
         let failure = Arc::new(OnceLock::new());
         let direct_calls = Box::new(ShimCalls { queue, failure: Arc::clone(&failure) });
-        let ((jobs, queue), (report, mounted)) = (mpsc::channel::<Job>(), mpsc::channel());
+        let (jobs, queue) = mpsc::channel::<Job>();
+        let (report, mounted) = mpsc::channel();
         let path = directory.to_owned();
         let serve = move || {
             // The server inherits this setting, and takes turns with the programs at every request.

@@ -199,7 +199,8 @@ impl Bridge {
     fn push(&mut self, cx: &mut Context, id: SocketId) -> Result<(), Errno> {
         let Some(&(file, _)) = self.files.get(&id) else { return Ok(()) };
         let route = self.route_or_take_over(cx, file, id);
-        let (socket, kernel) = (self.model.socket(id)?, cx.kernel_mut());
+        let socket = self.model.socket(id)?;
+        let kernel = cx.kernel_mut();
         let before = kernel.file(file).events().unwrap_or(0);
         let received = socket.take_received();
         kernel.append_input(file, received.len(), |at, piece| {
@@ -209,7 +210,8 @@ impl Bridge {
         let state = kernel.file_mut(file);
         (state.kind, state.receive_timeout) =
             (Kind::Socket(socket.summary(route)), socket.options.timeout(libc::SO_RCVTIMEO).into());
-        let (events, current) = (state.events().unwrap_or(0), (socket.phase, socket.arrivals));
+        let events = state.events().unwrap_or(0);
+        let current = (socket.phase, socket.arrivals);
         let Some(entry) = self.entries.get_mut(&file) else { return Ok(()) };
         let (phase, arrivals) = std::mem::replace(&mut entry.announced, current);
         let mut edges =

@@ -67,7 +67,8 @@ pub(crate) fn serve(model: &mut Model, request: Request) -> Result<Reply, Error>
     if request.changes_links() {
         model.review_routes();
     }
-    let (now, wire) = (model.now, &mut model.wire);
+    let now = model.now;
+    let wire = &mut model.wire;
     let ends =
         |links: &mut dyn Iterator<Item = &Link>| links.map(|link| wire.ends(link)).collect::<Result<Vec<_>, _>>();
     Ok(match request {

@@ -93,7 +93,8 @@ fn socket_address(ip: Ipv4Addr) -> Vec<u8> {
 
 /// Answers one of [`REQUESTS`] on the host with the address `own`.
 pub(super) fn ioctl(cx: &Context, call: &Call, own: Ipv4Addr) -> Result<Outcome, Errno> {
-    let (request, argument) = (u64::from(call.args[1] as u32), call.args[2]);
+    let request = u64::from(call.args[1] as u32);
+    let argument = call.args[2];
     if request == libc::SIOCGIFCONF {
         return list(cx, call, own);
     }

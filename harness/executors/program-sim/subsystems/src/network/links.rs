@@ -29,7 +29,8 @@ fn poll<T>(timeout: Duration, attempt: impl Fn() -> Result<Option<T>, Error>) ->
     loop {
         let elapsed = began.elapsed();
         std::thread::sleep(elapsed.clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL).min(timeout.saturating_sub(elapsed)));
-        let (is_last, found) = (began.elapsed() >= timeout, attempt()?);
+        let is_last = began.elapsed() >= timeout;
+        let found = attempt()?;
         if is_last || found.is_some() {
             return Ok(found);
         }

@@ -69,7 +69,8 @@ pub(super) fn serve(
 
 /// Answers a routing request on a host.
 pub(super) fn route(model: &mut Model, host: usize, kind: u16, body: &[u8], is_dump: bool) -> Replies {
-    let (own, wire) = (model.wire.address(host), &mut model.wire);
+    let own = model.wire.address(host);
+    let wire = &mut model.wire;
     let is_single = body.starts_with(&[libc::AF_INET as u8, 32]);
     let ip = |header: usize, name| {
         Some(Ipv4Addr::from(<[u8; 4]>::try_from(find_attribute(body.get(header..)?, name)?).ok()?))
@@ -133,7 +134,8 @@ pub(super) fn diagnose(rows: &[Row], kind: u16, body: &[u8], is_dump: bool) -> R
         // As on a kernel without the module.
         _ => return Err(libc::ENOENT),
     };
-    let (is_ipv6, states) = (i32::from(family) == libc::AF_INET6, u32::from_ne_bytes([a, b, c, d]));
+    let is_ipv6 = i32::from(family) == libc::AF_INET6;
+    let states = u32::from_ne_bytes([a, b, c, d]);
     let describe = |row: &Row| {
         let ip = |ip| [octets(ip, is_ipv6), vec![0; 12]].concat()[..16].to_vec();
         let ports = [row.local.port(), row.remote.port()].map(u16::to_be_bytes).concat();
@@ -150,7 +152,8 @@ pub(super) fn diagnose(rows: &[Row], kind: u16, body: &[u8], is_dump: bool) -> R
 fn link(interface: Interface) -> Vec<u8> {
     const OPERATION_UNKNOWN: u8 = 0;
     const OPERATION_UP: u8 = 6;
-    let ((kind, hardware), is_loopback) = (interface.hardware(), interface.is_loopback());
+    let (kind, hardware) = interface.hardware();
+    let is_loopback = interface.is_loopback();
     [
         [u32::from(kind) << 16, interface.index, interface.flags(), 0].map(u32::to_ne_bytes).concat(),
         attribute(libc::IFLA_IFNAME, &[interface.name.as_bytes(), &[0]].concat()),
@@ -188,7 +191,9 @@ fn ipv6_address(loopback: Interface) -> Vec<u8> {
 
 /// An `rtmsg` with its attributes.
 fn route_entry(interface: Interface, destination: Ipv4Addr, prefix: u8) -> Vec<u8> {
-    let (table, origin, scope) = (libc::RT_TABLE_MAIN, libc::RTPROT_KERNEL, libc::RT_SCOPE_LINK);
+    let table = libc::RT_TABLE_MAIN;
+    let origin = libc::RTPROT_KERNEL;
+    let scope = libc::RT_SCOPE_LINK;
     [
         vec![libc::AF_INET as u8, prefix, 0, 0, table, origin, scope, libc::RTN_UNICAST, 0, 0, 0, 0],
         attribute(libc::RTA_TABLE, &u32::from(table).to_ne_bytes()),

@@ -54,8 +54,9 @@ fn sockets(protocol: Protocol, is_ipv6: bool, rows: &[Row]) -> String {
         format!("  sl  local_address {remote}   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n");
     for (slot, row) in rows.iter().filter(|row| (row.protocol, row.is_ipv6) == (protocol, is_ipv6)).enumerate() {
         let Row { state, unread, inode, .. } = *row;
-        let (local, remote, unsent) =
-            (hex(row.local), hex(row.remote), if state == LISTENING { 0 } else { row.unsent });
+        let local = hex(row.local);
+        let remote = hex(row.remote);
+        let unsent = if state == LISTENING { 0 } else { row.unsent };
         let rest = if protocol == Protocol::Tcp { "100 0 0 10 0" } else { "0" };
         let _ = writeln!(
             text,

@@ -64,8 +64,8 @@ impl Containers {
             return Some(link.into());
         }
         let original = self.locate(host, &link.read_link().ok()?);
-        let (expected, found) =
-            (original.symlink_metadata().ok()?.ino(), identity::of_path(libc::AT_FDCWD, link, 0).ok()?.id.1);
+        let expected = original.symlink_metadata().ok()?.ino();
+        let found = identity::of_path(libc::AT_FDCWD, link, 0).ok()?.id.1;
         // overlayfs changes the high bits.
         (expected as u32 == found as u32).then_some(original)
     }
@@ -95,8 +95,8 @@ impl Subsystem for Containers {
     }
 
     fn syscall(&mut self, cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
-        let (mut hosts, plain) =
-            (self.0.borrow_mut(), SystemCall { thread: call.tid, number: call.number, args: call.args });
+        let mut hosts = self.0.borrow_mut();
+        let plain = SystemCall { thread: call.tid, number: call.number, args: call.args };
         let users = hosts.get_mut(&call.host).filter(|_| call.pid != cx.controller());
         match users.and_then(|(_, users)| users.handle(plain)) {
             Some(result) => result.map(Outcome::Return).map_err(|errno| Errno(errno as i32)),

@@ -65,7 +65,8 @@ impl Subsystem for Cpuid {
         if self.answers.len() == MAX_ANSWERS {
             self.answers.clear();
         }
-        let (leaf, subleaf) = (registers.rax as u32, registers.rcx as u32);
+        let leaf = registers.rax as u32;
+        let subleaf = registers.rcx as u32;
         let answer = self.answers.entry((leaf, subleaf)).or_insert_with(|| answer(leaf, subleaf));
         [registers.rax, registers.rbx, registers.rcx, registers.rdx] = answer.map(u64::from);
         registers.rip += CPUID.len() as u64;

@@ -95,7 +95,8 @@ pub(crate) fn status(file: &impl AsRawFd) -> Result<Stat, Errno> {
 }
 
 fn statx(directory: i32, path: &CStr, flags: i32) -> Result<Identity, Errno> {
-    let (mut file, flags) = (Statx::default(), flags | AT_STATX_DONT_SYNC);
+    let mut file = Statx::default();
+    let flags = flags | AT_STATX_DONT_SYNC;
     // SAFETY: `path` is terminated, and `file` has the kernel's layout.
     if unsafe { libc::syscall(libc::SYS_statx, directory, path.as_ptr(), flags, STATX_TYPE_AND_INO, &raw mut file) } < 0
     {

@@ -188,7 +188,8 @@ impl System {
 
     /// Runs one of [`IPC_STATUS`]. Its times would be real, so those that are set read as the present.
     fn ipc_status(&self, cx: &mut Context, call: &Call, output: u64, times: &[u64]) -> Result<Outcome, Errno> {
-        let (result, now) = (checked(cx.execute_call(call))?, self.clocks.wall_time(cx, call.host) / SECOND);
+        let result = checked(cx.execute_call(call))?;
+        let now = self.clocks.wall_time(cx, call.host) / SECOND;
         for offset in times {
             if cx.get::<u64>(call.tid, output + offset)? != 0 {
                 cx.put(call.tid, output + offset, &now)?;
@@ -278,7 +279,9 @@ impl Subsystem for System {
                 self.processes.get(call.pid).has_set_groups = true;
             }
             libc::SYS_sysinfo => {
-                let (uptime, processes, unit) = (self.clocks.uptime(cx, call.host) / SECOND, 1, 1);
+                let uptime = self.clocks.uptime(cx, call.host) / SECOND;
+                let processes = 1;
+                let unit = 1;
                 let [total, free] = [MEMORY_KB << 10, FREE_MEMORY_KB << 10];
                 cx.put(call.tid, first, &[uptime, 0, 0, 0, total, free, 0, 0, 0, 0, processes, 0, 0, unit])?;
             }

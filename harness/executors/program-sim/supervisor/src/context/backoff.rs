@@ -34,7 +34,8 @@ impl Context {
 
     /// Records the spin at which a thread has stopped, and deschedules the thread.
     pub(crate) fn back_off(&mut self, tid: Tid) -> Result<(), Errno> {
-        let (registers, before) = (self.registers(tid), self.thread_cpu_time(tid));
+        let registers = self.registers(tid);
+        let before = self.thread_cpu_time(tid);
         let position = Position::of(registers);
         let earlier = self.backoff(tid).filter(|backoff| backoff.position == position);
         let repeats = earlier.map_or(0, |backoff| backoff.repeats.saturating_add(1));
@@ -43,7 +44,8 @@ impl Context {
         self.kernel.thread_mut(spinner).has_spun = true;
         let cpu_time = self.thread_cpu_time(tid);
         let idle = if repeats > 0 { cpu_time - before } else { 0 };
-        let (idle_time, activity) = (self.idle_time(tid) + idle, self.activity(tid) - idle);
+        let idle_time = self.idle_time(tid) + idle;
+        let activity = self.activity(tid) - idle;
         if repeats == 0 {
             // The thread may be waiting for another spinner.
             for other in self.threads(tid) {
@@ -55,7 +57,8 @@ impl Context {
         }
         let factor = if self.has_breakpoint(tid, registers.rip, Owner::Spin) { 1 } else { PROBE_FACTOR };
         let doublings = repeats.min(MAX_DOUBLINGS);
-        let (interval, timeout) = ((FIRST_INTERVAL * factor) << doublings, self.now() + (FIRST_TIMEOUT << doublings));
+        let interval = (FIRST_INTERVAL * factor) << doublings;
+        let timeout = self.now() + (FIRST_TIMEOUT << doublings);
         self.thread_mut(tid)?.backoff =
             Some(Backoff { position, cpu_time, repeats, idle_time, activity, interval, timeout });
         self.set_state(tid, State::Held(Just(self.now() + interval)));

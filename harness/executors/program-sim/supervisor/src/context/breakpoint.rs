@@ -124,7 +124,8 @@ impl Context {
     /// Like [`step`](Self::step), for any instruction and for a thread that is about to take a signal. The trap flag
     /// stays hidden from the program.
     pub(super) fn step_any(&mut self, tid: Tid) -> Result<Option<Status>, Errno> {
-        let (registers, signal) = (self.registers(tid), self.thread(tid)?.signal);
+        let registers = self.registers(tid);
+        let signal = self.thread(tid)?.signal;
         if signal != 0 && SignalSets::of(tid).caught & bit(signal) != 0 {
             // Linux reports the entry of the handler without raising a signal.
             let status = self.resume_and_wait(tid, Resume::Step)?;

@@ -71,7 +71,8 @@ impl Context {
     /// Fills in the vDSO's page for a thread that is about to run its own code.
     pub(crate) fn publish_clocks(&mut self, id: ThreadId) {
         let process = self.kernel.process_of(id);
-        let (host, now) = (process.host, self.now() - process.clock_lag);
+        let host = process.host;
+        let now = self.now() - process.clock_lag;
         self.kernel.publish_clocks(id);
         if let Some(clocks) = self.clocks.as_ref().filter(|_| self.kernel.hosts[host as usize].is_drifting) {
             clocks.fill(host, now, &mut self.kernel.clock_page);

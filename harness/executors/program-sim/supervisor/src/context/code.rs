@@ -36,7 +36,8 @@ impl Context {
                 && mapping.range.end - mapping.range.start >= length
         };
         let address = procfs::mappings(tid).into_iter().find(is_code).ok_or(Errno(libc::ENOENT))?.range.start;
-        let (protection, flags) = (libc::PROT_READ | libc::PROT_EXEC, libc::MAP_PRIVATE | libc::MAP_FIXED);
+        let protection = libc::PROT_READ | libc::PROT_EXEC;
+        let flags = libc::MAP_PRIVATE | libc::MAP_FIXED;
         let args = [address, length, protection as u64, flags as u64, copy as u64, pages.start];
         result(self.execute(tid, libc::SYS_mmap, args))?;
         let mapped = procfs::mapping_at(tid, address).ok_or(Errno(libc::ESRCH))?;

@@ -154,7 +154,8 @@ impl Context {
 
     /// Sets the result that a thread sees when it continues.
     fn set_result(&mut self, call: &Call, value: i64) {
-        let (mut rax, mut orig_rax) = (value as u64, NO_CALL);
+        let mut rax = value as u64;
+        let mut orig_rax = NO_CALL;
         if (-ERESTART_RESTARTBLOCK..=-ERESTARTSYS).contains(&value) {
             // The kernel restarts only a call that has not been skipped. `restart_syscall` would wait in real time.
             self.leave_entry(call.tid);

@@ -58,7 +58,9 @@ impl Machine for Remote<'_> {
 
     fn shared_futex(&self, address: u64) -> Result<Option<FutexKey>, Errno> {
         let mapping = procfs::mapping_at(self.tid, address).ok_or(Errno(libc::EFAULT))?;
-        let (device, inode, offset) = (mapping.device, mapping.inode, mapping.file_offset(address));
+        let device = mapping.device;
+        let inode = mapping.inode;
+        let offset = mapping.file_offset(address);
         Ok(mapping.shared.then_some(FutexKey::Shared { device, inode, offset }))
     }
 

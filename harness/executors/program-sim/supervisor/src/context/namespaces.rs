@@ -78,7 +78,8 @@ impl Context {
         if let Some(init) = self.init_of(parent) {
             return Some(init);
         }
-        let (local, inode) = (procfs::nested_id(child)?, procfs::namespace(child, "pid"));
+        let local = procfs::nested_id(child)?;
+        let inode = procfs::namespace(child, "pid");
         if local == 1 {
             self.namespaces.by_init.insert(child, Namespace { inode, ..Namespace::default() });
             return Some(child);

@@ -183,7 +183,8 @@ impl Context {
             return self.overlap_jumps(call, place, comparison);
         }
         let (at, prefix) = find_padding(&code, end.saturating_sub(REACH as usize)..end + REACH as usize)?;
-        let (padding, target) = (start + at as u64, self.add_stub(call, place)? + WITHOUT_NUMBER);
+        let padding = start + at as u64;
+        let target = self.add_stub(call, place)? + WITHOUT_NUMBER;
         let jump = padding + prefix.len() as u64;
         self.write_code(call.tid, padding, &[prefix, &[JUMP], &displacement(jump + 5, target)].concat()).ok()?;
         self.write_code(call.tid, place - 2, &[SHORT_JUMP, jump.wrapping_sub(place) as u8]).ok()
@@ -202,7 +203,8 @@ impl Context {
     /// Replaces the six bytes of the comparison at a place by a jump to a copy of it. The jump's operand starts with the
     /// opcode of a second jump, which leads to the stub.
     fn overlap_jumps(&mut self, call: &Call, place: u64, comparison: &[u8; 6]) -> Option<()> {
-        let (tid, stub) = (call.tid, self.add_stub(call, place)?);
+        let tid = call.tid;
+        let stub = self.add_stub(call, place)?;
         let copy = stub + STUB_END + (place + 5 + u64::from(JUMP)).wrapping_sub(stub + STUB_END) % 256;
         let [_, a, b, c] = displacement(place + 5, copy);
         let jumps = STUB_AREAS[stub_area(stub)?] + STUBS_BYTES;
@@ -220,7 +222,8 @@ impl Context {
     fn add_stub(&mut self, call: &Call, place: u64) -> Option<u64> {
         let area = STUB_AREAS.iter().position(|start| start.abs_diff(place) < i32::MAX as u64 - AREA_BYTES)?;
         let patches = self.process(call.tid).ok()?.patches.clone();
-        let (start, used) = (STUB_AREAS[area], patches.borrow().stubs[area].len() as u64 * shim::STUB_BYTES);
+        let start = STUB_AREAS[area];
+        let used = patches.borrow().stubs[area].len() as u64 * shim::STUB_BYTES;
         if used == 0 {
             let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE;
             let args = [start, AREA_BYTES, (libc::PROT_READ | libc::PROT_EXEC) as u64, flags as u64, u64::MAX, 0];

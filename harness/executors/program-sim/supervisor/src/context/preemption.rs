@@ -40,7 +40,8 @@ impl Context {
         if self.has_breakpoint(tid, registers.rip, Owner::Preemption) {
             self.thread_mut(tid)?.preempted_at = Some(registers.rip);
         }
-        let (id, release) = (self.thread(tid)?.id, self.now() + hold);
+        let id = self.thread(tid)?.id;
+        let release = self.now() + hold;
         self.trap_thread(tid, release);
         self.kernel.thread_mut(id).demoted_until = release + hold;
         self.enqueue(tid);

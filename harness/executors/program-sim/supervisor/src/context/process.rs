@@ -79,7 +79,8 @@ impl Context {
         self.processes.insert(pid, Process::new(id, pid, 0, 0, pid)?);
         let thread = self.add_thread(pid, pid, false)?;
         self.thread_mut(pid)?.at_entry = true;
-        let (number, args) = (libc::SYS_execve, arguments(&self.registers(pid)));
+        let number = libc::SYS_execve;
+        let args = arguments(&self.registers(pid));
         let woken = None.into();
         Ok(Call {
             thread,
@@ -272,7 +273,8 @@ impl Context {
     /// Waits until a dying process is gone. The kernel notifies the parent only then, at a deterministic point.
     pub(crate) fn reap(&mut self, pid: Pid) {
         let Ok(&Process { id, parent, .. }) = self.process(pid) else { return };
-        let (host, threads) = (self.host(pid), self.threads(pid));
+        let host = self.host(pid);
+        let threads = self.threads(pid);
         // One of these gets a SIGCHLD.
         let mut receivers = self.select_processes(|other, process| other != pid && process.is_subreaper);
         receivers.insert(0, parent);

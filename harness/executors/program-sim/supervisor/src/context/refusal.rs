@@ -22,7 +22,8 @@ impl Context {
     pub(super) fn check_refusals(&mut self, pid: Pid, status: i32) {
         let was_ended = libc::WIFSIGNALED(status) && matches!(libc::WTERMSIG(status), libc::SIGKILL | libc::SIGTERM);
         let Some(process) = self.processes.get_mut(&pid).filter(|_| status != 0 && !was_ended) else { return };
-        let (parent, refusals) = (process.parent, std::mem::take(&mut process.refusals));
+        let parent = process.parent;
+        let refusals = std::mem::take(&mut process.refusals);
         match self.processes.get_mut(&parent).filter(|parent| !parent.is_harness) {
             Some(parent) => parent.refusals.extend(refusals),
             None => self.refusals.before_failure.extend(refusals),

@@ -62,7 +62,8 @@ impl Context {
         if self.debugging.is_stepping(tid) {
             return Ok(Some((tid, self.continue_step(tid)?)));
         }
-        let (mut computation, spin_limit) = (Computation::default(), self.spin_limit);
+        let mut computation = Computation::default();
+        let spin_limit = self.spin_limit;
         let (status, is_interrupting) = loop {
             match self.run_programs(tid, |activity, pid| computation.tick(activity, pid, spin_limit))? {
                 Waited::HandedOver => return Ok(None),

@@ -91,7 +91,8 @@ impl Context {
     /// Stops a process, or continues it on `SIGCONT`.
     fn job_control(&mut self, pid: Pid, signal: i32) {
         let Some(process) = self.processes.get_mut(&pid) else { return };
-        let (parent, stop) = (process.parent, signal != libc::SIGCONT);
+        let parent = process.parent;
+        let stop = signal != libc::SIGCONT;
         if self.kernel.process(process.id).group_stopped != stop {
             process.job_change = Some(signal);
             self.reschedule(pid, |process| process.group_stopped = stop);

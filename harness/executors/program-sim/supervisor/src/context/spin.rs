@@ -96,7 +96,8 @@ impl Context {
             while inner.contains(&walk.position.ip) || seen.insert(walk.position.clone()) {
                 walk.advance(self)?;
             }
-            let (start, memory) = (walk.position.clone(), self.memory_hash(tid).ok_or(Progress::Computing)?);
+            let start = walk.position.clone();
+            let memory = self.memory_hash(tid).ok_or(Progress::Computing)?;
             let mut cycle = Vec::new();
             walk.restart(limits);
             while cycle.last() != Some(&start) {
@@ -135,8 +136,10 @@ impl Context {
 
     /// Whether a thread that has hit the breakpoint of an earlier spin is in the same state as at a previous hit.
     pub(super) fn spins_again(&mut self, tid: Tid) -> Result<bool, Errno> {
-        let (position, cpu_time) = (Position::of(self.registers(tid)), self.thread_cpu_time(tid));
-        let (address, hits) = (position.ip, &mut self.thread_mut(tid)?.hits);
+        let position = Position::of(self.registers(tid));
+        let cpu_time = self.thread_cpu_time(tid);
+        let address = position.ip;
+        let hits = &mut self.thread_mut(tid)?.hits;
         if hits.cpu_time != cpu_time {
             *hits = Hits { cpu_time, ..Hits::default() };
         }
@@ -168,7 +171,8 @@ impl Context {
         let pagemap = File::open(format!("/proc/{tid}/pagemap")).ok()?;
         // A loop that reads a clock makes a call sooner or later.
         let mut hash = xxh3_64_with_seed(&sys::float_registers(tid).ok()?, self.kernel.clock_page.total);
-        let (mut entries, mut buffer) = ([0u64; 512], vec![0; BATCH * ZEROS.len()]);
+        let mut entries = [0u64; 512];
+        let mut buffer = vec![0; BATCH * ZEROS.len()];
         let mut mappings = procfs::mappings(tid);
         mappings.retain(|mapping| mapping.writable && !is_simulator_memory(mapping.range.start));
         for procfs::Mapping { range, shared, .. } in mappings {

@@ -57,7 +57,8 @@ impl Context {
 
     /// Records the call at whose entry a thread has stopped.
     pub(crate) fn begin_stopped_call(&mut self, tid: Tid) -> Result<(), Errno> {
-        let (id, registers) = (self.thread(tid)?.id, self.registers(tid));
+        let id = self.thread(tid)?.id;
+        let registers = self.registers(tid);
         let number = (registers.orig_rax as i32).into();
         self.kernel.begin_call(id, number, arguments(&registers), registers.rsp);
         self.note_stop(tid, Cause::Call(number), &registers);
@@ -74,7 +75,9 @@ impl Context {
                 Cause::Spin => "spin".to_owned(),
                 Cause::Preemption => "preemption".to_owned(),
             };
-            let (host, args, Registers { rip, rsp, .. }) = (self.host(tid), arguments(registers), registers);
+            let host = self.host(tid);
+            let args = arguments(registers);
+            let Registers { rip, rsp, .. } = registers;
             self.note(format_args!("host {host} thread {tid} {name} # ip={rip:#x} sp={rsp:#x} {args:x?}"));
         }
     }

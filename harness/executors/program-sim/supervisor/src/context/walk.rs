@@ -92,7 +92,8 @@ pub(super) struct Walk {
 
 impl Walk {
     pub(super) fn new(tid: Tid, remaining: Limits) -> Walk {
-        let (position, (visits, body, returns)) = (Position::of(sys::registers(tid)), Default::default());
+        let position = Position::of(sys::registers(tid));
+        let (visits, body, returns) = Default::default();
         Walk { tid, remaining, position, previous_ip: 0, visits, body, streak: 0, returns }
     }
 
@@ -144,7 +145,8 @@ impl Walk {
 
     /// The addresses at which the thread can leave the body, if all of them are known and can take a breakpoint.
     fn exits(&self, cx: &Context) -> Option<BTreeSet<u64>> {
-        let (mut successors, mut behind_prefixes) = (BTreeSet::new(), BTreeSet::new());
+        let mut successors = BTreeSet::new();
+        let mut behind_prefixes = BTreeSet::new();
         for &address in &self.body {
             let code = cx.get::<[u8; MAX_INSTRUCTION_BYTES as usize]>(self.tid, address).ok()?;
             behind_prefixes.extend(address + 1..=address + prefix_bytes(&code) as u64);
@@ -160,7 +162,8 @@ impl Walk {
     }
 
     fn run_to(&mut self, cx: &mut Context, exits: &BTreeSet<u64>) -> Result<(), Progress> {
-        let (tid, mask) = (self.tid, sys::signal_mask(self.tid));
+        let tid = self.tid;
+        let mask = sys::signal_mask(self.tid);
         // A thread that escapes, as by `longjmp`, must not hand its turn over.
         let is_shim_enabled = std::mem::take(&mut cx.kernel.is_shim_enabled);
         let inserted = exits.iter().try_for_each(|&exit| cx.insert_breakpoint(tid, exit, Owner::Probe));
@@ -176,7 +179,8 @@ impl Walk {
     }
 
     fn await_exit(&mut self, cx: &mut Context, exits: &BTreeSet<u64>) -> Result<(), Progress> {
-        let (tid, pid) = (self.tid, cx.thread(self.tid)?.pid);
+        let tid = self.tid;
+        let pid = cx.thread(self.tid)?.pid;
         let deadline = sys::cpu_time(pid) + self.remaining.time;
         loop {
             let waited = cx.run_programs(tid, |_, pid| sys::cpu_time(pid) >= deadline)?;

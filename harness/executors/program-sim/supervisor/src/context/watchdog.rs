@@ -66,7 +66,8 @@ impl Watchdog {
         sys::interrupt_calls_with(TICK_SIGNAL);
         sys::block_signals(EVENTS);
         let ticks = Arc::new(Mutex::new(None));
-        let (shared, supervisor) = (Arc::downgrade(&ticks), sys::own_tid());
+        let shared = Arc::downgrade(&ticks);
+        let supervisor = sys::own_tid();
         std::thread::Builder::new().name("watchdog".to_owned()).spawn(move || watch(&shared, supervisor, &relay))?;
         Ok(Self { ticks })
     }

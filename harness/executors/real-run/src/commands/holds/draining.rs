@@ -45,7 +45,8 @@ impl Commands {
 
     /// Sends those requests so that the fault at the time `at` interrupts them, and notes a node that drops one.
     pub(super) async fn drain_requests(&self, at: Instant) {
-        let (cluster, duration) = (&self.cluster, self.usual_time(Moment::InProgress));
+        let cluster = &self.cluster;
+        let duration = self.usual_time(Moment::InProgress);
         // The first execution of the tests may have been the only slow one.
         if duration < MIN_DURATION {
             return;

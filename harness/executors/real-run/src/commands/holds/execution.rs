@@ -77,7 +77,8 @@ impl HeldExecution {
         let deadline = Instant::now() + commands.time_limit_of_tests()?;
         let started = Arc::new(OnceLock::new());
         let (end, ended) = oneshot::channel();
-        let (owner, process) = (commands.clone(), started.clone());
+        let owner = commands.clone();
+        let process = started.clone();
         let task = tokio::spawn(tasks::boxed(async move {
             let on_start = |id| {
                 control(&owner.cluster, id, RequestCommand::Watch { hold_after: Some(request) });

@@ -48,14 +48,17 @@ impl Nemesis {
         plan: ActionPlan,
     ) -> FaultFindings {
         let cluster = &self.cluster;
-        let (mut executions, mut findings) = (Vec::new(), FaultFindings::default());
+        let mut executions = Vec::new();
+        let mut findings = FaultFindings::default();
         for node in self.nodes_of(fault) {
             self.wait_while_restarting(node).await;
             if plan.crashes {
                 cluster.set_maintenance(node, true);
                 cluster.set_hazard(node, Hazard::CrashAction, true);
             }
-            let (exits, log_length, began) = (cluster.exits(node), cluster.log_length(node), Instant::now());
+            let exits = cluster.exits(node);
+            let log_length = cluster.log_length(node);
+            let began = Instant::now();
             let result = cluster.run_step(&cluster.step_request(run.clone(), node, plan.timeout)).await;
             findings.add_metric("run_ms", &cluster.node_names[node], began.elapsed().as_millis() as f64);
             executions.push(Execution { node, result, exits, log_length });
@@ -103,7 +106,8 @@ impl Nemesis {
         plan: ActionPlan,
         execution: &Execution,
     ) -> Outcome {
-        let (cluster, Execution { node, result, .. }) = (&self.cluster, execution);
+        let cluster = &self.cluster;
+        let Execution { node, result, .. } = execution;
         let host = &cluster.node_names[*node];
         let mut evidence = format!("{host}: {}", result.description);
         if plan.crashes && result.status != StepStatus::NotStarted {
@@ -133,7 +137,9 @@ impl Nemesis {
     }
 
     async fn undo_action(&self, name: &SmolStr, plan: ActionPlan, execution: &Execution) -> Outcome {
-        let (cluster, node, step) = (&self.cluster, execution.node, Step::Undo(name.clone()));
+        let cluster = &self.cluster;
+        let node = execution.node;
+        let step = Step::Undo(name.clone());
         // A failpoint that lives in the process has ended with it, so a request to disable it may fail.
         let may_fail = plan.crashes || !cluster.members.contains(node);
         let result = if may_fail {
@@ -159,7 +165,8 @@ impl Nemesis {
         sleep(cluster.timeouts.scaled(LOG_GRACE)).await;
         for execution @ &Execution { node, log_length, .. } in executions {
             if self.has_crashed(execution) {
-                let (host, log) = (cluster.node_names[node].clone(), log_length..cluster.log_length(node));
+                let host = cluster.node_names[node].clone();
+                let log = log_length..cluster.log_length(node);
                 cluster
                     .recorder
                     .record(EventKind::Fact(ProvokedCrash { node: host, action: name.clone(), log }.to_fact()));
@@ -170,7 +177,8 @@ impl Nemesis {
             findings.problems.extend(cluster.start_node(node).err().map(|error| error.to_string()));
         }
         for Execution { node, .. } in executions {
-            let (host, ready) = (&cluster.node_names[*node], self.restart(*node).await);
+            let host = &cluster.node_names[*node];
+            let ready = self.restart(*node).await;
             record(
                 findings,
                 ready.map(|()| format!("{host} is ready again")).map_err(|failure| failure.describe(host)),

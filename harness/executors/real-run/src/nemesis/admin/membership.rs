@@ -27,7 +27,8 @@ struct Change {
 impl Nemesis {
     /// Removes the fault's nodes and, unless it is permanent, adds them again when it is healed.
     pub(super) async fn run_removal(self: &Arc<Self>, fault: &InjectedFault) -> FaultFindings {
-        let (nodes, mut findings) = (self.nodes_of(fault), FaultFindings::default());
+        let nodes = self.nodes_of(fault);
+        let mut findings = FaultFindings::default();
         for node in &nodes {
             let _turn = self.reconfiguring.lock().await;
             record(&mut findings, self.remove_node(*node).await);
@@ -53,7 +54,8 @@ impl Nemesis {
     }
 
     async fn remove_node(&self, node: usize) -> Outcome {
-        let (cluster, plan) = (&self.cluster, self.membership_plan(node)?);
+        let cluster = &self.cluster;
+        let plan = self.membership_plan(node)?;
         let host = &cluster.node_names[node];
         if cluster.members.serving() == [node] {
             cluster.scheduler.lock().set_member(node, true);
@@ -72,7 +74,8 @@ impl Nemesis {
     }
 
     async fn add_node(self: &Arc<Self>, node: usize) -> Outcome {
-        let (cluster, plan) = (&self.cluster, self.membership_plan(node)?);
+        let cluster = &self.cluster;
+        let plan = self.membership_plan(node)?;
         let host = &cluster.node_names[node];
         if cluster.members.status(node) != MemberStatus::Absent {
             return Err(format!("cannot add {host}, which may still be a member"));
@@ -104,7 +107,8 @@ impl Nemesis {
 
     /// Starts a new node until it is ready. It may exit meanwhile: etcd does if it cannot reach the other members.
     async fn start_joining(&self, node: usize) -> Outcome {
-        let (host, began) = (&self.cluster.node_names[node], Instant::now());
+        let host = &self.cluster.node_names[node];
+        let began = Instant::now();
         let mut deadline = Deadline::after(&self.cluster, self.cluster.timeouts.ready);
         let mut starts = 1;
         while let Err(failure) = self.start_and_wait(node, &mut deadline).await {
@@ -128,7 +132,8 @@ impl Nemesis {
         }
         let mut deadline = Deadline::after(cluster, request.timeout);
         let mut change = Change { request, acknowledged: None, witnesses: Vec::new() };
-        let (mut attempts, mut last) = (0, "no other member is running".to_owned());
+        let mut attempts = 0;
+        let mut last = "no other member is running".to_owned();
         loop {
             if let Some(peer) = self.peers(node).into_iter().cycle().nth(attempts) {
                 attempts += 1;
@@ -150,7 +155,8 @@ impl Nemesis {
 
     /// The running members other than `node`, leaders first.
     fn peers(&self, node: usize) -> Vec<usize> {
-        let (mut peers, views) = (self.cluster.members.serving(), self.cluster.node_views());
+        let mut peers = self.cluster.members.serving();
+        let views = self.cluster.node_views();
         peers.retain(|peer| *peer != node && views[*peer].is_up);
         peers.sort_by_key(|peer| std::cmp::Reverse(views[*peer].leader_term));
         peers

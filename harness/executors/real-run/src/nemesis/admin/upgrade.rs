@@ -13,7 +13,8 @@ impl Nemesis {
         let mut findings = FaultFindings::default();
         let _turn = self.reconfiguring.lock().await;
         for &node in nodes {
-            let (host, began) = (&self.cluster.node_names[node], Instant::now());
+            let host = &self.cluster.node_names[node];
+            let began = Instant::now();
             if !self.cluster.members.contains(node) {
                 self.cluster.members.set_variant(node, Some(variant.clone()));
                 findings.confirmed.push(format!("{host} has left the cluster, and would rejoin as {variant}"));
@@ -31,7 +32,8 @@ impl Nemesis {
     }
 
     async fn upgrade_node(&self, node: usize, variant: &SmolStr) -> Outcome {
-        let (cluster, host) = (self.cluster.clone(), &self.cluster.node_names[node]);
+        let cluster = self.cluster.clone();
+        let host = &self.cluster.node_names[node];
         let previous = cluster.members.set_variant(node, Some(variant.clone()));
         let stopped = blocking(move || cluster.stop_node(node)).await.and_then(|stopped| stopped);
         let stopped = stopped.map_err(|error| error.to_string())?;

@@ -98,7 +98,8 @@ impl Nemesis {
                 continue;
             }
             state.data.copies.count += 1;
-            let (id, taken) = (state.data.copies.count, Instant::now());
+            let id = state.data.copies.count;
+            let taken = Instant::now();
             match self.change_while_paused(host, DataOperation::Copy(id), state).await {
                 Ok(done) => {
                     copies.push(DataCopy { host: host.clone(), id, taken, pause: done.map(|_| taken.elapsed()) })

@@ -40,8 +40,11 @@ impl Nemesis {
         stage: Stage,
         findings: &mut FaultFindings,
     ) -> Result<(), RunError> {
-        let (calls, mut seen, mut unused) = (affected_calls(fault), Vec::new(), Vec::new());
-        let (mut matched, mut affected) = (0, 0);
+        let calls = affected_calls(fault);
+        let mut seen = Vec::new();
+        let mut unused = Vec::new();
+        let mut matched = 0;
+        let mut affected = 0;
         for host in &active.resolved.hosts {
             let disk = self.disk(host)?;
             let Some(report) = blocking(move || disk.rule_reports()).await?.remove(&active.number) else {

@@ -83,7 +83,8 @@ impl Nemesis {
         state: &DiskFaultState,
         findings: &mut FaultFindings,
     ) -> Result<(), RunError> {
-        let (hosts, power_loss) = (&active.resolved.hosts, matches!(fault, HostFault::PowerLoss { .. }));
+        let hosts = &active.resolved.hosts;
+        let power_loss = matches!(fault, HostFault::PowerLoss { .. });
         let mut unused = Vec::new();
         for host in hosts {
             let disk = self.disk(host)?;

@@ -161,7 +161,8 @@ fn sum(bursts: &[BurstResult]) -> BurstTotals {
 
 /// Whether `found` out of `all` is consistent with a probability, within five standard deviations plus three.
 fn matches_probability(found: u32, all: u32, probability: f64) -> bool {
-    let (all, found) = (f64::from(all), f64::from(found));
+    let all = f64::from(all);
+    let found = f64::from(found);
     let expected = all * probability;
     found > 0.0 && (found - expected).abs() <= 5.0 * (expected * (1.0 - probability)).sqrt() + 3.0
 }

@@ -134,7 +134,8 @@ impl Nemesis {
         let (Ok(node), Some((_, sequence))) = (self.node(host), faults.tampered.get(host)) else {
             return (format!("{host} was sent no tamper command"), false);
         };
-        let (began, mut reported) = (Instant::now(), self.cluster.tampered(node));
+        let began = Instant::now();
+        let mut reported = self.cluster.tampered(node);
         while reported.order < *sequence && began.elapsed() < self.cluster.timeouts.scaled(ACK_TIMEOUT) {
             if faults.is_down(host) {
                 return self.measure_state(host, faults);
@@ -182,7 +183,8 @@ impl Nemesis {
                 }
                 findings.add_metric("stopped_share", host, seen.stopped);
                 findings.add_metric("processor_share", host, seen.used);
-                let (stopped, used) = (seen.stopped * 100.0, seen.used * 100.0);
+                let stopped = seen.stopped * 100.0;
+                let used = seen.used * 100.0;
                 let description =
                     format!("{host} was stopped in {stopped:.0} % of samples, and used {used:.0} % of a CPU");
                 findings.record(excuse(host, (description, throttle::fits(&seen, faults.share(host)))));

@@ -9,7 +9,8 @@ use crate::RunError;
 impl Trial<'_> {
     /// Alternates between polls and the operations of `writer`. Any error leaves the test inconclusive.
     pub(super) async fn watch(&mut self, mut writer: Trial<'_>) -> Result<(), RunError> {
-        let (mut first, mut operations) = (None, 0..MAX_OPERATIONS);
+        let mut first = None;
+        let mut operations = 0..MAX_OPERATIONS;
         while let Some(poll) = self.next() {
             let poll = self.perform(poll).await;
             let Some(events) = poll.result.get("events").and_then(Value::as_sequence) else { break };

@@ -27,7 +27,8 @@ impl Splitter {
     /// value's type, because some writers quote every cell.
     pub(super) fn split(&mut self, row: &str, start: usize) -> Result<Vec<(Value, usize)>, SyntaxError> {
         let offset = |rest: &str| start + row.len() - rest.len();
-        let (mut cells, mut rest) = (Vec::new(), row);
+        let mut cells = Vec::new();
+        let mut rest = row;
         loop {
             let trimmed = rest.trim_start_matches(' ');
             let (text, after) = if trimmed.starts_with('"') {
@@ -52,7 +53,8 @@ impl Splitter {
         self.reader.reset();
         let (_, _, written) = self.reader.read_field(input.as_bytes(), &mut self.decoded);
         // The reader drops the closing quote and appends any text after it, so input and output first differ there.
-        let (mut close, mut length) = (1, 0);
+        let mut close = 1;
+        let mut length = 0;
         while length < written && input.as_bytes().get(close) == Some(&self.decoded[length]) {
             close += if self.decoded[length] == b'"' { 2 } else { 1 };
             length += 1;

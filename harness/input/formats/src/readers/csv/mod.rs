@@ -195,10 +195,12 @@ fn row(line: &str, at: usize, layout: &mut Layout, columns: &ColumnMap) -> Resul
     }
     // Missing cells may be truncated, so they cannot be assumed empty.
     if cells.len() < meanings.len() {
-        let (here, there) = (cells.len(), meanings.len());
+        let here = cells.len();
+        let there = meanings.len();
         return Err(SyntaxError::new(at, format!("this row has {here} columns, but the first row has {there}")));
     }
-    let (mut fields, mut unused) = (Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut unused = Vec::new();
     for ((value, offset), (name, field)) in cells.into_iter().zip(meanings) {
         let is_time = matches!(field, Some(Field::Call | Field::Return));
         let has_decimal_comma = layout.separator == ';' || (is_time && layout.separator != ',');

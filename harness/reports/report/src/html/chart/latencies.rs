@@ -46,7 +46,8 @@ impl Latencies {
             let Some(completed) = operation.completed else { continue };
             let index = all.add_series(source.function(at), buckets);
             let start = clock.at(operation.invoked);
-            let (bucket, latency) = (((start / width) as usize).min(buckets - 1), (clock.at(completed) - start).max(0));
+            let bucket = ((start / width) as usize).min(buckets - 1);
+            let latency = (clock.at(completed) - start).max(0);
             let slowest = &mut all.series[index].slowest[operation.outcome as usize][bucket];
             *slowest = latency.max(*slowest);
             samples[index][bucket].push(latency);

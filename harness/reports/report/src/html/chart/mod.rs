@@ -347,7 +347,8 @@ type Clocks = BTreeMap<String, Vec<(i64, f64)>>;
 
 /// Collects the reported facts and the measured clock offsets.
 fn facts_and_clocks(run: &RunView<'_>) -> (Vec<(i64, String)>, Clocks) {
-    let (mut facts, mut clocks) = (Vec::new(), Clocks::new());
+    let mut facts = Vec::new();
+    let mut clocks = Clocks::new();
     for event in run.events {
         let at = micros(event.time);
         match &event.kind {

@@ -79,7 +79,8 @@ impl<'a> HuntShard<'a> {
 
     /// Stores the result of the hunt. After an interruption or an infrastructure failure, the shard stays unfinished.
     pub fn finish(&self, hunt: &FinishedHunt) -> Result<ShardResult, Failure> {
-        let (totals, conclusion) = (hunt.totals(), hunt.totals().conclusion());
+        let totals = hunt.totals();
+        let conclusion = hunt.totals().conclusion();
         let is_broken = (conclusion.verdict, conclusion.class) == (Verdict::Unknown, Some(Class::Infrastructure));
         self.save(totals, !hunt.interrupted && !is_broken)
     }

@@ -40,7 +40,9 @@ pub(super) fn are_disjoint(sources: &[Text<'_>]) -> bool {
 }
 
 pub(super) fn read<'a>(sources: &[Text<'_>], context: &'a Context) -> Result<Inventory<'a>, Error> {
-    let (mut objects, mut files, mut stores) = (Vec::new(), Vec::new(), Vec::new());
+    let mut objects = Vec::new();
+    let mut files = Vec::new();
+    let mut stores = Vec::new();
     for (file, text) in sources {
         let own = objects::parse(file, text)?;
         stores.extend(objects::stores(file, &own, text)?);
@@ -51,7 +53,8 @@ pub(super) fn read<'a>(sources: &[Text<'_>], context: &'a Context) -> Result<Inv
     let mut seen = BTreeSet::new();
     let mut risks = Vec::new();
     for (object, file) in objects.iter().zip(files.iter().copied()).filter(|(object, _)| !object.is_null()) {
-        let (kind, place) = (object.text_at("kind").unwrap_or("document"), file.on(object.location));
+        let kind = object.text_at("kind").unwrap_or("document");
+        let place = file.on(object.location);
         match EFFECTS.label("kinds", kind, "") {
             Some(Effect::Accounted) => {}
             Some(Effect::Availability) => risks.push(Part::unlisted("object", kind, &place)),
@@ -236,7 +239,8 @@ impl Pod<'_> {
             }
         }
         for variable in items(node, "env").iter().take_while(|_| context.charge(self.stores.len())) {
-            let (name, place) = (variable.text_at("name").unwrap_or("env"), self.file.on(variable.location));
+            let name = variable.text_at("name").unwrap_or("env");
+            let place = self.file.on(variable.location);
             let stored = |source: &Node| {
                 let (reference, files) = self.store(source, "configMapKeyRef", "secretKeyRef")?;
                 files?.get(reference.text_at("key")?).map(|file| (file.at().clone(), file.text()))

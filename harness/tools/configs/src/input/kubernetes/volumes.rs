@@ -18,7 +18,8 @@ const EPHEMERAL: [&str; 8] =
 
 impl Pod<'_> {
     pub(super) fn mount(&self, process: &mut Process<'_>, node: &Node) {
-        let (name, part) = (node.text_at("name").unwrap_or_default(), node.text_at("subPath").unwrap_or_default());
+        let name = node.text_at("name").unwrap_or_default();
+        let part = node.text_at("subPath").unwrap_or_default();
         if !process.files.context.charge(self.objects.len() + items(self.spec, "volumes").len()) {
             return;
         }
@@ -119,7 +120,8 @@ impl Pod<'_> {
         fn field<'a>(object: &'a Node, key: &str) -> Option<&'a str> {
             object.get("spec")?.text_at(key).filter(|text| !text.is_empty())
         }
-        let (class, bound) = (field(claim, "storageClassName"), field(claim, "volumeName"));
+        let class = field(claim, "storageClassName");
+        let bound = field(claim, "volumeName");
         let can_bind = |volume: &&Node| match bound {
             Some(_) => metadata(volume, "name") == bound,
             None => class.is_none() || field(volume, "storageClassName") == class,

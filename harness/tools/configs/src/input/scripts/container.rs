@@ -208,7 +208,9 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// The text files at or below `top`, by their paths from there.
     fn tree(&self, top: &Path) -> io::Result<Files> {
-        let (mut files, mut open, mut visited) = (Files::new(), vec![top.to_owned()], 0);
+        let mut files = Files::new();
+        let mut open = vec![top.to_owned()];
+        let mut visited = 0;
         while let Some(path) = open.pop() {
             visited += 1;
             if visited > MAX_FILES {

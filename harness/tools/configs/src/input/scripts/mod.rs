@@ -83,7 +83,8 @@ fn all_starts<'a>(steps: &[&Process<'a>]) -> io::Result<Process<'a>> {
 
 /// A container of a StatefulSet, with the name of the next pod.
 fn in_second_replica<'a>(process: &Process<'a>) -> Process<'a> {
-    let (mut second, name) = (process.clone(), &process.workload.name);
+    let mut second = process.clone();
+    let name = &process.workload.name;
     for (variable, (_, value)) in &mut second.variables {
         if variable.ends_with("NAME") && *value == format!("{name}-0") {
             *value = format!("{name}-1");

@@ -74,7 +74,8 @@ pub(super) fn has_own_start(process: &Process<'_>) -> bool {
 
 /// The product, its command line, and whether the server gets exactly that.
 fn start(process: &mut Process<'_>, reference: Option<&Reference>) -> Option<(Product, Vec<Line>, bool)> {
-    let (mut words, suggested) = (process.words.clone(), reference.and_then(Reference::product));
+    let mut words = process.words.clone();
+    let suggested = reference.and_then(Reference::product);
     if let Some(product) = suggested.filter(|_| process.has_entry_point && words.first().is_none_or(is_argument)) {
         let is_sentinel = words.iter().any(|(_, word)| word == "--sentinel");
         let is_exact = reference
@@ -203,7 +204,8 @@ impl<'a> Server<'a> {
             data_directory,
             log_directory,
         };
-        let (program, arguments) = (base_name(&command[0].1), &command[1..]);
+        let program = base_name(&command[0].1);
+        let arguments = &command[1..];
         match product {
             Redis | Sentinel => server.read_redis(arguments),
             PostgreSql => server.read_postgresql(program, arguments),
@@ -220,7 +222,8 @@ impl<'a> Server<'a> {
 
     /// Passes the process's limits and rollout on to the rules.
     fn describe_workload(&mut self) {
-        let (mut workload, mut limits) = (self.process.workload.clone(), self.process.limits.clone());
+        let mut workload = self.process.workload.clone();
+        let mut limits = self.process.limits.clone();
         if let Some((rollout, readiness)) = workload.rollout.as_mut().zip(self.readiness()) {
             rollout.readiness = readiness;
         }

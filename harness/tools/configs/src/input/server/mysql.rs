@@ -23,8 +23,10 @@ const SHUTDOWN: Duration = Duration::from_secs(120);
 
 impl Server<'_> {
     pub(super) fn read_mysql(&mut self, arguments: &[Line]) {
-        let (mut words, mut flags) = (arguments.iter().peekable(), Vec::new());
-        let (mut files, mut has_defaults) = (Vec::new(), true);
+        let mut words = arguments.iter().peekable();
+        let mut flags = Vec::new();
+        let mut files = Vec::new();
+        let mut has_defaults = true;
         while let Some((at, word)) = words.next() {
             let option = match word.split_at_checked(2) {
                 Some(("--", option)) => option,

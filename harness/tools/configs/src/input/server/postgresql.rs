@@ -23,8 +23,10 @@ impl Server<'_> {
                 format!("{program} starts the server, with options that were not read"),
             );
         }
-        let (mut file, mut directory) = (None, self.process.variable("PGDATA"));
-        let (mut words, mut flags) = (arguments.iter(), Vec::new());
+        let mut file = None;
+        let mut directory = self.process.variable("PGDATA");
+        let mut words = arguments.iter();
+        let mut flags = Vec::new();
         while let Some((at, word)) = words.next() {
             let (option, attached) = word.split_at_checked(2).unwrap_or((word, ""));
             let mut value = || match attached {
@@ -83,7 +85,8 @@ impl Server<'_> {
 
     /// The path of a file in the data directory, if there is evidence that it exists.
     fn in_data_directory(&self, name: &str) -> Option<Line> {
-        let (path, files) = (self.data_directory.as_ref()?.join(name), &self.process.files);
+        let path = self.data_directory.as_ref()?.join(name);
+        let files = &self.process.files;
         let is_hidden =
             files.mount_of(&path).is_some_and(|mount| match (&mount.content, path.strip_prefix(&mount.path)) {
                 _ if mount.path == path => true,

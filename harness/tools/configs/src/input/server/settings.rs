@@ -89,7 +89,8 @@ impl Server<'_> {
         if let Some(path) = flag.map(|flag| (flag.at, flag.value)).or(self.process.variable("ETCD_CONFIG_FILE")) {
             return self.read_file(&path);
         }
-        let (launch, process) = (&mut self.excerpt.launch, &self.process);
+        let launch = &mut self.excerpt.launch;
+        let process = &self.process;
         launch.arguments = Some(arguments.to_vec());
         launch.variables.clone_from(&process.variables);
         let is_setting = |name: &str| crate::etcd::SETTINGS.contains(&name.to_ascii_lowercase().replace('_', "-"));

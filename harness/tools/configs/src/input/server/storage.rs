@@ -90,7 +90,8 @@ impl Server<'_> {
 
     /// Returns the mounts that hold durable data.
     pub(super) fn check_storage(&self, analysis: &mut Analysis) -> Vec<&Mount> {
-        let (process, mut used) = (&self.process, Vec::new());
+        let process = &self.process;
+        let mut used = Vec::new();
         let is_complete = self.excerpt.gaps.is_empty();
         let has_disk = process.files.mounts.iter().any(|mount| !matches!(mount.backing, Backing::Temporary(_)));
         let advice = match process.platform {

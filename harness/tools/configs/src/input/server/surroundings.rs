@@ -30,7 +30,8 @@ fn runs_client(product: Product, command: &[Line]) -> bool {
 
 impl Server<'_> {
     pub(super) fn account_process(&mut self) {
-        let (process, product) = (&mut self.process, self.excerpt.product);
+        let process = &mut self.process;
+        let product = self.excerpt.product;
         let specific = self.image.map(|image| image.id()).into_iter().chain([if product == Product::MariaDb {
             Product::MySql
         } else {
@@ -46,8 +47,10 @@ impl Server<'_> {
             process.account(listed.or(is_read.then_some(Effect::Accounted)), Part::unlisted("variable", &name, &at));
         }
         for mount in process.files.mounts.clone() {
-            let (path, file) = (mount.path.to_string_lossy(), process.files.file(&mount.path));
-            let (effect, part) = (EFFECTS.label("mounts", &path, ""), Part::unlisted("mount", &path, &mount.at));
+            let path = mount.path.to_string_lossy();
+            let file = process.files.file(&mount.path);
+            let effect = EFFECTS.label("mounts", &path, "");
+            let part = Part::unlisted("mount", &path, &mount.at);
             let is_empty = matches!(&mount.content, Content::Empty)
                 || matches!(&mount.content, Content::Files(all) if all.is_empty());
             if is_empty && effect == Some(Effect::Gap) {
@@ -74,8 +77,8 @@ impl Server<'_> {
             let is_shared =
                 |mount: &Mount| mount.storage.is_some() && storage.iter().any(|own| own.storage == mount.storage);
             let shares_storage = other.files.mounts.iter().any(is_shared);
-            let (image, script) =
-                (other.image.as_ref().map(|(_, name)| Reference::parse(name)), other.preview(&other.words));
+            let image = other.image.as_ref().map(|(_, name)| Reference::parse(name));
+            let script = other.preview(&other.words);
             let has_client = image.as_ref().and_then(Reference::product) == Some(self.excerpt.product)
                 || script.commands.iter().any(|command| runs_client(self.excerpt.product, command));
             let is_observer =

@@ -14,7 +14,8 @@ use crate::zookeeper::is_system_property;
 
 impl Server<'_> {
     pub(super) fn read_zookeeper(&mut self, command: &[Line]) {
-        let (program, arguments) = (&command[0].1, &command[1..]);
+        let program = &command[0].1;
+        let arguments = &command[1..];
         let is_java = base_name(program) == "java";
         let words = |names: &[&str]| {
             Vec::from_iter(names.iter().filter_map(|name| self.process.variable(name)).flat_map(|one| split(&one)))

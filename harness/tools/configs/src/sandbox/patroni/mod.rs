@@ -73,13 +73,16 @@ pub(super) fn deploy(
     }
     let names = node_names(nodes);
     let bin = postgresql::find(programs)?;
-    let (mut overrides, mut substitutes) = (Overrides::default(), Substitutes::default());
+    let mut overrides = Overrides::default();
+    let mut substitutes = Substitutes::default();
     let mut common = Overrides::default();
     let file = copy_settings(shared, &mut common)?;
     if !locals.iter().any(|local| std::ptr::eq(*local, shared)) {
         overrides.merge(common);
     }
-    let (mut texts, mut candidates, mut tls) = (Map::new(), 0, false);
+    let mut texts = Map::new();
+    let mut candidates = 0;
+    let mut tls = false;
     for (index, node) in names.iter().enumerate() {
         let local = locals[index % locals.len()];
         let mut own = Overrides::default();
@@ -107,7 +110,8 @@ pub(super) fn deploy(
     let dynamic = &file["bootstrap"]["dcs"];
     let seconds = |key: &str, default: u64| dynamic[key].as_u64().unwrap_or(default).min(1 << 31);
     // Recent releases raise a shorter TTL to 20 s.
-    let (ttl, loop_wait) = (seconds("ttl", 30).max(20), seconds("loop_wait", 10));
+    let ttl = seconds("ttl", 30).max(20);
+    let loop_wait = seconds("loop_wait", 10);
     let mut setup =
         vec![setup_step(programs, &bin, &create_table(nodes - 1)), setup_step(programs, &bin, "CHECKPOINT")];
     let mode = &dynamic["synchronous_mode"];
@@ -218,7 +222,8 @@ fn affects(path: &str) -> Affects {
 fn copy_settings(analysis: &Analysis, overrides: &mut Overrides) -> Result<Value, DeployError> {
     let mut file = json!({"bootstrap": {"dcs": {"postgresql": {}}}});
     for (key, setting) in &analysis.settings {
-        let (name, text) = (&setting.name, &setting.value);
+        let name = &setting.name;
+        let text = &setting.value;
         let relative = name.strip_prefix(DYNAMIC).unwrap_or(name);
         let is_dynamic = analysis.is_dynamic || name.starts_with(DYNAMIC);
         let is_paused = is_dynamic && relative == "pause" && text == "on";

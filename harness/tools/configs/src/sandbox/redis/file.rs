@@ -166,7 +166,8 @@ impl File {
                 if is_listed(CLIENT_COMMANDS, &old.to_ascii_lowercase()) {
                     return self.overrides.remove_at(name, at, Reason::Security, Affects::Replication);
                 }
-                let (old, new) = (old.to_ascii_lowercase(), new.to_ascii_lowercase());
+                let old = old.to_ascii_lowercase();
+                let new = new.to_ascii_lowercase();
                 let is_public = new.is_empty() || is_listed(SENTINEL_COMMANDS, &new);
                 vec![old, if is_public { new } else { with.name("command", &new) }]
             }

@@ -31,7 +31,8 @@ impl Layout {
         let mut server_hosts = server_hosts(servers, sentinels, monitor);
         let mut sentinel_hosts: Vec<_> = analysis.members.iter().map(|member| member.host.clone()).collect();
         let known = |count: usize| (count > 1 && requested.is_none()).then_some(count);
-        let (known_servers, known_sentinels) = (known(server_hosts.len()), known(sentinel_hosts.len()));
+        let known_servers = known(server_hosts.len());
+        let known_sentinels = known(sentinel_hosts.len());
         // More Sentinels than the quorum would make up for a quorum that leaves no Sentinel to spare.
         let smallest = quorum.max(DEFAULT_NODES);
         let writable = (number(analysis, "min-replicas-to-write", 0) as usize + 1).max(servers.len());

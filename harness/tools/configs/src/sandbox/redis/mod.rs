@@ -250,7 +250,8 @@ pub(super) fn deploy(
     }
     let replicas = builder.files.iter().filter(|(_, program, _)| *program == "redis").count() - 1;
     if replicas > 0 {
-        let (cli, port) = (find(programs, "redis-cli", "valkey-cli")?, (SERVER_PORT + u16::from(tls)).to_string());
+        let cli = find(programs, "redis-cli", "valkey-cli")?;
+        let port = (SERVER_PORT + u16::from(tls)).to_string();
         let linked = format!("^master_link_status:up|^connected_slaves:{replicas}");
         deployment.target["final_checks"] = rejoin_check(programs, &linked, &builder.info_command(&cli, &port, tls));
     }
@@ -312,7 +313,8 @@ fn add_sentinels(
     // Only a replica that the primary has admitted is ever discovered.
     let is_open = !builder.restricts && !builder.uses_tls;
     for (index, node) in layout.sentinels.iter().enumerate() {
-        let (directives, (monitor, quorum)) = (file_at(sentinels, index), monitors[index.min(monitors.len() - 1)]);
+        let directives = file_at(sentinels, index);
+        let (monitor, quorum) = monitors[index.min(monitors.len() - 1)];
         let mut ports = builder.ports(directives, "26379");
         let port = SERVER_PORT + u16::from(reaches_tls(monitor.get(1), primary, ports));
         // Duress's clients reach Sentinels and servers in the same way.
@@ -331,7 +333,8 @@ fn add_sentinels(
         }
     }
 
-    let (server_count, sentinel_count) = (layout.servers.len(), layout.sentinels.len());
+    let server_count = layout.servers.len();
+    let sentinel_count = layout.sentinels.len();
     let beside = layout.sentinels.iter().filter(|node| layout.servers.contains(node)).count();
     let cli = find(builder.programs, "redis-cli", "valkey-cli")?;
     let seconds = DISCOVERY_SECONDS + number(analysis, "repl-diskless-sync-delay", 5);

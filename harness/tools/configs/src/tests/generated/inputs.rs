@@ -48,7 +48,8 @@ impl Random {
             Kind::Bool => self.pick(booleans).into(),
             Kind::Enum(members) => self.pick(members).into(),
             Kind::Number { min, max, .. } => {
-                let (low, high) = (min.max(-5.0), max.min(min.max(0.0) + 1_000.0));
+                let low = min.max(-5.0);
+                let high = max.min(min.max(0.0) + 1_000.0);
                 self.choose(&[low, low + 1.0, high, high, (low + high).div_euclid(2.0), low - 1.0, high + 1.0])
                     .to_string()
             }

@@ -179,7 +179,8 @@ fn run(subject: Subject, program: PathBuf, count: u64) {
     let mut programs = Programs::from_environment();
     programs.select(&program);
     let mut oracle = Oracle { subject, servers: InstalledServers::new(programs), program };
-    let (mut counts, mut failures) = (BTreeMap::<_, u32>::new(), 0);
+    let mut counts = BTreeMap::<_, u32>::new();
+    let mut failures = 0;
     for seed in seeds(count) {
         let mut case = (oracle.subject.generate)(&mut Random::new(seed));
         match oracle.check(&case) {

@@ -168,7 +168,8 @@ impl PaxosCommit {
             self.prepared.insert(transaction, (steps.clone(), participants.clone(), cx.now.monotonic));
             cx.log(Record::Prepared(transaction, steps.clone(), participants.clone()));
         }
-        let (votes, participants) = ([(cx.me, Some(self.accounts.held(&steps)))].into(), participants.len());
+        let votes = [(cx.me, Some(self.accounts.held(&steps)))].into();
+        let participants = participants.len();
         self.send_to_acceptors(acceptors, transaction, Kind::Phase2a { ballot: 0, votes, participants }, cx);
     }
 
@@ -290,7 +291,8 @@ impl System for PaxosCommit {
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         let (accounts, prepared, outcomes, parked, operations, ballots, promised) = Default::default();
-        let (config, latest) = (config.into(), Transaction { coordinator: me, incarnation: 0, number: 0 });
+        let config = config.into();
+        let latest = Transaction { coordinator: me, incarnation: 0, number: 0 };
         PaxosCommit { config, latest, accounts, prepared, outcomes, parked, operations, ballots, promised }
     }
 
@@ -331,7 +333,8 @@ impl System for PaxosCommit {
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
-        let (now, retry_after) = (cx.now.monotonic, self.config.retry_after);
+        let now = cx.now.monotonic;
+        let retry_after = self.config.retry_after;
         let late = self.operations.iter().filter(|(_, (_, last_sent))| now >= *last_sent + retry_after);
         for (transaction, operation) in late.map(|(id, (operation, _))| (*id, operation.clone())).collect::<Vec<_>>() {
             self.request_votes(transaction, &operation, cx);
@@ -350,7 +353,8 @@ impl System for PaxosCommit {
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
         let operation = Operation::parse(id, &request.op, self.config.acceptors.start)?;
         self.latest.number += 1;
-        let (participants, deadline) = (operation.participants(), cx.now.monotonic + self.config.vote_timeout);
+        let participants = operation.participants();
+        let deadline = cx.now.monotonic + self.config.vote_timeout;
         self.ballots.insert(self.latest, Ballot { participants, deadline, ..Ballot::default() });
         self.request_votes(self.latest, &operation, cx);
         Some(())

@@ -109,7 +109,8 @@ impl TwoPhaseCommit {
         own.last_sent = cx.now.monotonic;
         let Coordinated { operation, yes, pre_committed, .. } = own.clone();
         let open = self.coordinated.keys().chain(self.unsettled.keys()).min();
-        let (settled, participants) = (*open.unwrap_or(&transaction), operation.participants());
+        let settled = *open.unwrap_or(&transaction);
+        let participants = operation.participants();
         for (to, steps) in operation.parts {
             let (has_replied, kind) = match &pre_committed {
                 Some(replied) => (replied.contains(&to), Kind::PreCommit),
@@ -296,12 +297,14 @@ impl System for TwoPhaseCommit {
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         let (accounts, prepared, outcomes, settled, parked, coordinated, unsettled) = Default::default();
-        let (config, latest) = (config.into(), Transaction { coordinator: me, incarnation: 0, number: 0 });
+        let config = config.into();
+        let latest = Transaction { coordinator: me, incarnation: 0, number: 0 };
         TwoPhaseCommit { config, latest, accounts, prepared, outcomes, settled, parked, coordinated, unsettled }
     }
 
     fn recover(&mut self, record: Record, cx: &Cx<Self>) {
-        let (now, is_committed) = (cx.now.monotonic, matches!(record, Record::Committed(..)));
+        let now = cx.now.monotonic;
+        let is_committed = matches!(record, Record::Committed(..));
         match record {
             Record::Incarnation(incarnation) => self.latest.incarnation = incarnation,
             Record::Balances(balances) => self.accounts.set(balances),
@@ -353,7 +356,8 @@ impl System for TwoPhaseCommit {
     }
 
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
-        let (now, retry_after) = (cx.now.monotonic, self.config.retry_after);
+        let now = cx.now.monotonic;
+        let retry_after = self.config.retry_after;
         for (transaction, own) in self.coordinated.clone() {
             if own.deadline <= now {
                 self.decide(transaction, if own.pre_committed.is_some() { Ok(Vec::new()) } else { UNAVAILABLE }, cx);
@@ -376,9 +380,11 @@ impl System for TwoPhaseCommit {
     }
 
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
-        let (operation, last_sent) = (Operation::parse(id, &request.op, self.config.nodes)?, cx.now.monotonic);
+        let operation = Operation::parse(id, &request.op, self.config.nodes)?;
+        let last_sent = cx.now.monotonic;
         self.latest.number += 1;
-        let (yes, deadline) = (BTreeMap::new(), last_sent + self.config.vote_timeout);
+        let yes = BTreeMap::new();
+        let deadline = last_sent + self.config.vote_timeout;
         self.coordinated.insert(self.latest, Coordinated { operation, yes, pre_committed: None, last_sent, deadline });
         self.ask_participants(self.latest, cx);
         Some(())

@@ -174,7 +174,8 @@ impl System for BenOr {
     const REQUEST_TIMEOUT_PERCENT: u32 = 50;
 
     fn configure(options: &Opts, seed: Seed) -> Config {
-        let (nodes, retry_after) = (options.integer("nodes") as u16, options.duration("retry_after"));
+        let nodes = options.integer("nodes") as u16;
+        let retry_after = options.duration("retry_after");
         Config { nodes, coin: options.flag("coin").then_some(seed), retry_after }
     }
 

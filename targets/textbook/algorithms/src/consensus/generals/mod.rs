@@ -105,7 +105,8 @@ impl Generals {
     }
 
     fn receive_order(&mut self, order: Order, cx: &mut Cx<Self>) {
-        let (Config { rounds, round, is_signed, .. }, Order { instance, path, issued, .. }) = (&*self.config, &order);
+        let Config { rounds, round, is_signed, .. } = &*self.config;
+        let Order { instance, path, issued, .. } = &order;
         let distinct: BTreeSet<NodeId> = path.iter().copied().chain([self.me]).collect();
         let is_valid = path.first() == Some(&self.commander(instance)) && distinct.len() > path.len();
         let is_timely = cx.now.wall <= *issued + *round * path.len() as u32 && *issued + *round / 4 >= self.started;
@@ -177,7 +178,8 @@ impl System for Generals {
         let length = self.config.round * self.config.rounds as u32;
         let ended = self.received.iter().filter(|(_, received)| cx.now.wall > received.issued + length);
         for instance in ended.map(|(instance, _)| instance.clone()).collect::<Vec<_>>() {
-            let (orders, commander) = (self.received.remove(&instance)?.by_path, self.commander(&instance));
+            let orders = self.received.remove(&instance)?.by_path;
+            let commander = self.commander(&instance);
             let values: BTreeSet<i64> = orders.values().flatten().copied().collect();
             let decision = match self.config.is_signed || commander == self.me {
                 true => values.first().copied().filter(|_| values.len() == 1),
@@ -224,7 +226,8 @@ impl System for Generals {
     }
 
     fn alarm(&mut self, (instance, value): (InstanceId, i64), cx: &mut Cx<Self>) {
-        let (issued, by_path) = (cx.now.wall, [(vec![self.me], Some(value))].into());
+        let issued = cx.now.wall;
+        let by_path = [(vec![self.me], Some(value))].into();
         self.received.insert(instance.clone(), Received { issued, by_path, relayed: BTreeSet::new() });
         self.relay(Order { instance, value: Some(value), path: Vec::new(), issued }, cx);
     }

@@ -188,14 +188,16 @@ impl Pbft {
 
     /// Takes every enabled step in order: view change, pre-prepare, commit and decision.
     fn take_steps(&mut self, id: &InstanceId, cx: &mut Cx<Self>) {
-        let (faulty, quorum) = (faulty(self.config.nodes), quorum(self.config.nodes));
+        let faulty = faulty(self.config.nodes);
+        let quorum = quorum(self.config.nodes);
         let instance = &self.instances[id];
         if let Some(view) = instance.highest_supported_view(faulty).filter(|view| *view > instance.durable.view) {
             self.enter_view(id, view, cx);
         }
 
         let instance @ &Instance { durable, proposal, .. } = &self.instances[id];
-        let (view, proof) = (durable.view, instance.view_changes(durable.view));
+        let view = durable.view;
+        let proof = instance.view_changes(durable.view);
         if let (None, Some(order)) = (durable.accepted, required_value(&proof).or(proposal.map(Some)))
             && (view == 0 || proof.len() >= quorum)
             && self.primary(id, view) == self.me
@@ -228,7 +230,8 @@ impl Pbft {
     }
 
     fn receive_as_traitor(&mut self, from: NodeId, Message { kind, instance: id, view }: Message, cx: &mut Cx<Self>) {
-        let (Config { nodes, seed, .. }, is_primary) = (&*self.config.clone(), self.primary(&id, view) == self.me);
+        let Config { nodes, seed, .. } = &*self.config.clone();
+        let is_primary = self.primary(&id, view) == self.me;
         let instance = self.instance(&id, cx);
         if let Kind::PrePrepare(order, _) | Kind::Prepare(order) | Kind::Commit(order) = &kind {
             instance.proposal = instance.proposal.or(*order);
@@ -297,11 +300,14 @@ impl System for Pbft {
 
     /// Retransmits, and changes the view on a timeout, which doubles with each view.
     fn tick(&mut self, cx: &mut Cx<Self>) -> Option<Duration> {
-        let (now, retry_after, quorum) = (cx.now.monotonic, self.config.retry_after, quorum(self.config.nodes));
+        let now = cx.now.monotonic;
+        let retry_after = self.config.retry_after;
+        let quorum = quorum(self.config.nodes);
         let open = self.instances.iter().filter(|(_, instance)| instance.durable.decided.is_none() && self.is_ready());
         for id in open.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
             let instance = self.instance(&id, cx);
-            let (view, proposal) = (instance.durable.view, instance.proposal);
+            let view = instance.durable.view;
+            let proposal = instance.proposal;
             if view > 0 && instance.changes.values().filter(|(entered, _)| *entered >= view).count() < quorum {
                 instance.since = now;
             }
@@ -324,7 +330,8 @@ impl System for Pbft {
         let (id, value) = proposal(request)?;
         if self.decisions.wait(request_id, &id, cx) {
             let instance = self.instance(&id, cx);
-            let (order, view) = (Some(*instance.proposal.get_or_insert(value)), instance.durable.view);
+            let order = Some(*instance.proposal.get_or_insert(value));
+            let view = instance.durable.view;
             if self.primary(&id, view) != self.me {
                 cx.send(self.primary(&id, view), self.message(&id, Kind::Request(order)));
             }
@@ -345,7 +352,8 @@ impl System for Pbft {
         if let Kind::Request(_) = kind {
             self.current_messages(&id).into_iter().for_each(|message| cx.reply(from, message));
         }
-        let (primary, quorum) = (self.primary(&id, view), quorum(self.config.nodes));
+        let primary = self.primary(&id, view);
+        let quorum = quorum(self.config.nodes);
         let instance = self.instance(&id, cx);
         if let Kind::PrePrepare(order, proof) = &kind {
             let durable = instance.durable;

@@ -102,7 +102,8 @@ impl Synod {
         let number = (above / proposers + 1).max(self.incarnation << 32) * proposers + u64::from(cx.me.0);
         let prepare = Message { kind: Kind::Prepare, instance: instance.clone(), ballot: number };
         cx.send_all(self.config.acceptors.clone().map(NodeId), &prepare);
-        let (promises, retry_at) = (BTreeMap::new(), cx.now.monotonic + self.config.retry_after);
+        let promises = BTreeMap::new();
+        let retry_at = cx.now.monotonic + self.config.retry_after;
         self.ballots.insert(instance, Ballot { value, number, promises, has_proposed: false, retry_at });
     }
 
@@ -197,7 +198,8 @@ impl System for Synod {
     }
 
     fn receive(&mut self, from: Caller, message: Message, cx: &mut Cx<Self>) {
-        let (majority, ballot) = (self.config.acceptors.len() / 2 + 1, message.ballot);
+        let majority = self.config.acceptors.len() / 2 + 1;
+        let ballot = message.ballot;
         match (message.kind, self.ballots.get_mut(&message.instance)) {
             (Kind::Prepare | Kind::Accept(_), _) => self.accept(from, message, cx),
             (Kind::Promise(accepted), Some(own)) if own.number == ballot && !own.has_proposed => {

@@ -93,7 +93,10 @@ impl System for Coordinator {
     }
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
-        let (config, pending, abandoned, queue) = (config.into(), Vec::new(), BTreeSet::new(), VecDeque::new());
+        let config = config.into();
+        let pending = Vec::new();
+        let abandoned = BTreeSet::new();
+        let queue = VecDeque::new();
         let held_until = Duration::ZERO;
         Coordinator { config, me, pending, abandoned, released_token: 0, queue, holder: None, token: 0, held_until }
     }

@@ -99,7 +99,8 @@ pub struct Maekawa {
 /// A node's voting set: its row and column, including itself. The grid's last row may be incomplete.
 pub fn voters(me: NodeId, nodes: u16) -> Vec<NodeId> {
     let side = (1..).find(|side| side * side >= nodes).unwrap_or(nodes);
-    let (row, column) = (me.0 / side, me.0 % side);
+    let row = me.0 / side;
+    let column = me.0 % side;
     (0..nodes).filter(|node| node / side == row || node % side == column).map(NodeId).collect()
 }
 
@@ -163,13 +164,15 @@ impl System for Maekawa {
     const REQUEST_TIMEOUT_PERCENT: u32 = 50;
 
     fn configure(options: &Opts, _seed: Seed) -> Config {
-        let (nodes, retry_after) = (options.integer("nodes") as u16, options.duration("retry_after"));
+        let nodes = options.integer("nodes") as u16;
+        let retry_after = options.duration("retry_after");
         Config { nodes, inquires: options.flag("inquire"), retry_after }
     }
 
     fn new(config: Arc<Config>, _me: NodeId) -> Self {
         let (clock, awaited, last_sent, clients, relinquished, voted, has_inquired, queue) = Default::default();
-        let (config, state) = (config.into(), State::Outside);
+        let config = config.into();
+        let state = State::Outside;
         Maekawa { config, clock, state, awaited, last_sent, clients, relinquished, voted, has_inquired, queue }
     }
 
@@ -233,7 +236,8 @@ impl System for Maekawa {
 
     /// Leaves the critical section, requests votes and enters, as each becomes possible.
     fn advance(&mut self, cx: &mut Cx<Self>) {
-        let (nodes, has_client) = (self.config.nodes, !self.clients.waiting.is_empty());
+        let nodes = self.config.nodes;
+        let has_client = !self.clients.waiting.is_empty();
         match self.state {
             _ if !self.clients.remaining(cx).is_zero() => {}
             State::Outside if has_client => {

@@ -107,7 +107,8 @@ impl System for RicartAgrawala {
     const REQUEST_TIMEOUT_PERCENT: u32 = 50;
 
     fn configure(options: &Opts, _seed: Seed) -> Config {
-        let (nodes, retry_after) = (options.integer("nodes") as u16, options.duration("retry_after"));
+        let nodes = options.integer("nodes") as u16;
+        let retry_after = options.duration("retry_after");
         Config { nodes, merges_clocks: options.flag("merge_clocks"), retry_after }
     }
 

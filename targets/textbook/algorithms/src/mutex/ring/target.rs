@@ -61,7 +61,8 @@ fn target_facts(options: &Opts) -> Result<TargetFacts, OptionError> {
         );
         return Err(OptionError::new(&["witnesses", "nodes"], message).suggest("use fewer witnesses than nodes"));
     }
-    let (all, majority) = (nodes + witnesses, (nodes + witnesses) / 2 + 1);
+    let all = nodes + witnesses;
+    let majority = (nodes + witnesses) / 2 + 1;
     let witnesses = Group {
         name: "witnesses".into(),
         prefix: "w".into(),

@@ -58,7 +58,8 @@ const PUSH_CONSTANT: f64 = 1.1824;
 
 impl Config {
     pub(super) fn new(options: &Opts, seed: Seed) -> Config {
-        let (nodes, mode) = (options.integer("nodes"), options.choice("mode"));
+        let nodes = options.integer("nodes");
+        let mode = options.choice("mode");
         let n = nodes as f64;
         Config {
             seed,

@@ -30,7 +30,8 @@ impl Updates {
 
     /// The updates that only `other` has.
     pub(super) fn missing(&self, other: &Updates) -> Vec<Update> {
-        let (mut missing, mut next) = (Vec::new(), 0);
+        let mut missing = Vec::new();
+        let mut next = 0;
         for update in &other.sorted {
             while next < self.sorted.len() && self.sorted[next].0 < update.0 {
                 next += 1;

@@ -112,10 +112,12 @@ impl System for PubSub {
     }
 
     fn request(&mut self, id: RequestId, request: &Request, cx: &mut Cx<Self>) -> Option<()> {
-        let (broker, value) = (self.config.broker(), &request.op.value);
+        let broker = self.config.broker();
+        let value = &request.op.value;
         match request.op.name() {
             "publish" => {
-                let (topic, price) = (request.key()?, value.get("price")?.as_u64()?);
+                let topic = request.key()?;
+                let price = value.get("price")?.as_u64()?;
                 let event = Event { id: value.get("id")?.as_int()?, topic, price };
                 cx.call(broker, Message::Publish(event), Continuation::Publish(id));
             }

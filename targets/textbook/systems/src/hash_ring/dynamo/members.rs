@@ -50,7 +50,8 @@ impl Members {
 
     /// The members that share keys with `me`.
     pub(super) fn neighbours(&self, me: NodeId) -> BTreeSet<NodeId> {
-        let (ring, count) = (&self.config.ring, self.config.replicas - 1);
+        let ring = &self.config.ring;
+        let count = self.config.replicas - 1;
         let others = |token: u64| ring.walk(token).filter(move |node| *node != me);
         ring.tokens_of(me)
             .flat_map(|token| [self.first(count, others(token)), self.first(count, others(token).rev())])

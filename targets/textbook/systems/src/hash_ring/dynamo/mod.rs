@@ -205,7 +205,8 @@ impl System for Dynamo {
         let (neighbours, siblings, hints, handoffs, writer, written, suspects, rounds, next_round, exchanges) =
             Default::default();
         let contacts = (0..config.nodes).map(NodeId).filter(|_| config.nodes <= MAX_FULL_MESH).collect();
-        let (members, config) = (Members { config: config.clone().into(), changes: BTreeMap::new() }, config.into());
+        let members = Members { config: config.clone().into(), changes: BTreeMap::new() };
+        let config = config.into();
         Dynamo {
             config,
             members,
@@ -249,8 +250,8 @@ impl System for Dynamo {
         self.relocate(cx.me);
         self.hint_foreign_keys(cx.me);
         if let (NodeId(0), tokens @ 2..) = (cx.me, self.config.ring.tokens_per_node) {
-            let (nodes, variance) =
-                (f64::from(self.config.nodes), Measurement::new("share-variance", self.config.ring.share_variance()));
+            let nodes = f64::from(self.config.nodes);
+            let variance = Measurement::new("share-variance", self.config.ring.share_variance());
             cx.measure(variance.expected((nodes - 1.0) / (nodes * tokens as f64 + 1.0)));
         }
         let delay = cx.random().between(Duration::ZERO, self.config.repair_every);

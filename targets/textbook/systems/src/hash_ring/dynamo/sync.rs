@@ -78,7 +78,9 @@ impl Dynamo {
 
     /// Replies to a peer's digests with the next level of each subtree that differs, or with its keys.
     pub(super) fn compare(&self, from: Caller, theirs: Vec<(Subtree, u64)>, cx: &mut Cx<Self>) {
-        let (tree, mut keys, mut subtrees) = (self.tree(cx.me, from.node), Vec::new(), Vec::new());
+        let tree = self.tree(cx.me, from.node);
+        let mut keys = Vec::new();
+        let mut subtrees = Vec::new();
         for (subtree, digest) in theirs.into_iter().filter(|(subtree, digest)| tree.digest(*subtree) != *digest) {
             match tree.leaves(subtree) {
                 [_, _, ..] if digest != 0 => {

@@ -108,7 +108,8 @@ impl HashRing {
     /// The nodes that become owners of a key by the change in progress.
     fn new_owners(&self, key: u64, view: &View) -> Vec<NodeId> {
         let Some(next_absent) = &view.next_absent else { return Vec::new() };
-        let (old, mut new) = (self.config.owners(key, &view.absent), self.config.owners(key, next_absent));
+        let old = self.config.owners(key, &view.absent);
+        let mut new = self.config.owners(key, next_absent);
         new.retain(|node| !old.contains(node));
         new
     }
@@ -181,7 +182,8 @@ impl System for HashRing {
     }
 
     fn snapshot(&self, _cx: &Cx<Self>) -> Option<Vec<Record>> {
-        let (view, entries) = (self.view.clone()?, Vec::from_iter(self.entries.clone()));
+        let view = self.view.clone()?;
+        let entries = Vec::from_iter(self.entries.clone());
         let additions =
             self.generations.iter().map(|(&node, &generation)| MembershipChange { node, generation, add: true });
         let mut records: Vec<Record> = additions.map(|change| Record::Change(change, view.clone())).collect();

@@ -154,7 +154,9 @@ impl System for ProofOfStake {
 
     fn new(config: Arc<Config>, me: NodeId) -> Self {
         let ledger = Ledger::new(config.nodes);
-        let (config, notarized, tips) = (config.into(), [ledger.tip().id].into(), vec![ledger.tip().clone()]);
+        let config = config.into();
+        let notarized = [ledger.tip().id].into();
+        let tips = vec![ledger.tip().clone()];
         let (votes, accused, last_vote, last_proposal, conflicting) = Default::default();
         ProofOfStake {
             config,
@@ -222,7 +224,8 @@ impl System for ProofOfStake {
         }
         let names =
             |nodes: Vec<&NodeId>| Value::Vector(nodes.into_iter().map(|node| node.to_smolstr().into()).collect());
-        let (accused, slashed) = (names(self.accused.keys().collect()), names(self.ledger.slashed.iter().collect()));
+        let accused = names(self.accused.keys().collect());
+        let slashed = names(self.ledger.slashed.iter().collect());
         cx.ok(
             id,
             Value::record([

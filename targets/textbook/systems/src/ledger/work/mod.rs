@@ -53,7 +53,8 @@ impl ProofOfWork {
     /// Publishes or abandons the attacker's fork, if the race is decided.
     fn review_attack(&mut self, cx: &mut Cx) {
         let (Some(base), Some(tip)) = (self.fork.first(), self.fork.last().cloned()) else { return };
-        let (public, confirmations) = (self.ledger.tip().clone(), self.config.confirmations);
+        let public = self.ledger.tip().clone();
+        let confirmations = self.config.confirmations;
         let has_won = public.height >= base.height + confirmations && tip.height >= public.height;
         if has_won || public.height >= tip.height + confirmations + MAX_EXTRA_DEFICIT {
             let expected = attack_succeeds(self.config.attacker_power, confirmations);

@@ -86,7 +86,8 @@ impl Can {
         if valid.filter(|(zone, claim)| merge(&mut self.zones, *zone, *claim)).count() == 0 {
             return;
         }
-        let (before, mut neighbours) = (self.zones_of(self.me), self.neighbours());
+        let before = self.zones_of(self.me);
+        let mut neighbours = self.neighbours();
         let own: Table = self
             .zones
             .iter()
@@ -114,7 +115,8 @@ impl Can {
 
     /// The part of the zone that contains a position, for a joining node: a half, or all of it if this node has another.
     fn split(&self, joiner: NodeId, position: u64) -> Option<(Zone, Claim)> {
-        let (own, point) = (self.zones_of(self.me), self.config.overlay.point(position));
+        let own = self.zones_of(self.me);
+        let point = self.config.overlay.point(position);
         let (zone, claim) = own.iter().copied().find(|(zone, _)| zone.contains(point))?;
         let part = if own.len() > 1 {
             Some(zone)
@@ -250,7 +252,8 @@ impl Overlay for Can {
                 self.table.clone()
             }
             Message::Split(position) => {
-                let (before, part) = (self.table.clone(), Vec::from_iter(self.split(from.node, position)));
+                let before = self.table.clone();
+                let part = Vec::from_iter(self.split(from.node, position));
                 self.learn(part.clone(), cx);
                 [before, part, self.table.clone()].concat()
             }

@@ -32,7 +32,8 @@ pub(super) fn torus(options: &Opts) -> Torus {
 }
 
 fn facts(options: &Opts) -> Result<TargetFacts, OptionError> {
-    let (Torus { dimensions, side }, nodes) = (torus(options), founders(options));
+    let Torus { dimensions, side } = torus(options);
+    let nodes = founders(options);
     if side.pow(dimensions) != u64::from(nodes) {
         let message = format!("{nodes} nodes do not form a grid of {dimensions} dimensions");
         let fitting = side.max(2).pow(dimensions) + options.integer("spares");

@@ -97,7 +97,8 @@ impl Torus {
         // All shares are powers of two, so their sums are exact.
         let covered_share = |other: Zone, axis: u32, beyond: u64| {
             let share = |along: u32| {
-                let (own, (start, length)) = (self.extent(zone, along), self.extent(other, along));
+                let own = self.extent(zone, along);
+                let (start, length) = self.extent(other, along);
                 let (from, size) = if along == axis { (beyond, 1) } else { own };
                 (from + size).min(start + length).saturating_sub(from.max(start)) as f64 / size as f64
             };

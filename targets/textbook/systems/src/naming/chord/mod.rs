@@ -185,7 +185,8 @@ impl Overlay for Chord {
 
     /// The owners if this node precedes the key directly, or else the closest preceding fingers.
     fn refer(&self, position: u64) -> Referral {
-        let (key, mut referral) = (position as u32, Referral::default());
+        let key = position as u32;
+        let mut referral = Referral::default();
         let Some(successor) = self.successors.first().map(|successor| self.gap(self.id(*successor))) else {
             return referral;
         };

@@ -90,7 +90,8 @@ impl Ring {
         for index in 1..ids.len() {
             ids[index] = ids[index].max(ids[index - 1] + 1);
         }
-        let (successors, is_mixed) = (options.integer("successors") as usize, options.choice("ownership") == "mixed");
+        let successors = options.integer("successors") as usize;
+        let is_mixed = options.choice("ownership") == "mixed";
         Ring { ids, successors, is_mixed, stabilize_every: options.duration("stabilize_every") }
     }
 

@@ -161,7 +161,9 @@ impl<O: Overlay> System for Dht<O> {
     }
 
     fn new(config: Arc<Self::Config>, me: NodeId) -> Self {
-        let (overlay, config, entries) = (O::new(config.clone().into(), me), config.into(), BTreeMap::new());
+        let overlay = O::new(config.clone().into(), me);
+        let config = config.into();
+        let entries = BTreeMap::new();
         Dht {
             config,
             overlay,

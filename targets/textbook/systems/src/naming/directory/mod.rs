@@ -70,7 +70,8 @@ impl Directory {
     }
 
     fn attempt(&mut self, attempt: Attempt, cx: &mut Cx<Self>) {
-        let (directory, access) = (self.config.directory(), attempt.access.clone());
+        let directory = self.config.directory();
+        let access = attempt.access.clone();
         let (to, message) = match self.locations.get(&access.key) {
             _ if self.config.is_recursive => (directory, Message::Relay(access)),
             Some(cached) => (cached.server, Message::Access(access, cached.version)),

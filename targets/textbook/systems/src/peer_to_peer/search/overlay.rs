@@ -23,7 +23,9 @@ pub(super) fn graph(nodes: u16) -> Vec<Vec<NodeId>> {
 /// The largest number of hops between two nodes.
 pub(super) fn diameter(graph: &[Vec<NodeId>]) -> u16 {
     let eccentricity = |start: usize| {
-        let (mut seen, mut queue, mut furthest) = (vec![false; graph.len()], VecDeque::from([(start, 0)]), 0);
+        let mut seen = vec![false; graph.len()];
+        let mut queue = VecDeque::from([(start, 0)]);
+        let mut furthest = 0;
         seen[start] = true;
         while let Some((node, hops)) = queue.pop_front() {
             furthest = hops;

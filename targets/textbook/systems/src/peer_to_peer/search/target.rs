@@ -95,12 +95,14 @@ pub struct Config {
 
 impl Config {
     pub(super) fn new(options: &Opts) -> Config {
-        let (peers, indexes) = (options.integer("nodes") as u16, indexes(options));
+        let peers = options.integer("nodes") as u16;
+        let indexes = indexes(options);
         let graph = if indexes == 0 { overlay::graph(peers) } else { Vec::new() };
         // A query reaches a superpeer in one hop, and all others in the second.
         let default_ttl = || if indexes == 0 { overlay::diameter(&graph) } else { 2 };
         let ttl = options.maybe_integer("ttl").map_or_else(default_ttl, |ttl| ttl as u16);
-        let (search_timeout, confirms_misses) = (options.duration("search_timeout"), options.flag("confirm_misses"));
+        let search_timeout = options.duration("search_timeout");
+        let confirms_misses = options.flag("confirm_misses");
         Config { peers, indexes, graph, ttl, search_timeout, confirms_misses }
     }
 

@@ -27,7 +27,8 @@ pub(super) fn xor(into: &mut [u8], other: &[u8]) {
 
 /// The weight of each degree from 1 to `blocks`, by definition 11 of the paper.
 fn robust_soliton(blocks: usize) -> Vec<f64> {
-    let ((c, delta), k) = (SOLITON, blocks as f64);
+    let (c, delta) = SOLITON;
+    let k = blocks as f64;
     let ripple = c * (k / delta).ln() * k.sqrt();
     let spike = (k / ripple).round() as usize;
     let weight = |degree: usize| {

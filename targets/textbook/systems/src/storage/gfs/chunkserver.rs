@@ -113,7 +113,8 @@ impl Chunkserver {
             Message::Read(chunk) => self.readable(chunk)?.contents(),
             Message::Seal { chunk, next } => {
                 let replica = self.readable(chunk)?;
-                let (contents, version) = (replica.contents(), replica.sealed.max(next));
+                let contents = replica.contents();
+                let version = replica.sealed.max(next);
                 self.persist(Record::Sealed(Handle { version, ..chunk }), cx);
                 contents
             }

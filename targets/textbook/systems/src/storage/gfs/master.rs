@@ -43,7 +43,8 @@ impl Master {
         match record {
             Record::Reserved(handle) => self.chunks.entry(handle.id).or_default().reserved = handle.version,
             Record::Committed(Handle { id, version }, replicas) => {
-                let (version, replicas) = (*version, replicas.clone());
+                let version = *version;
+                let replicas = replicas.clone();
                 self.chunks.insert(*id, Chunk { version, reserved: version, replicas, ..Chunk::default() });
             }
             _ => {}
@@ -102,7 +103,8 @@ impl Master {
 
     fn repair(&mut self, id: ChunkId, cx: &mut Cx) {
         let chunk = &self.chunks[&id];
-        let (current, next) = (Handle { id, version: chunk.version }, Handle { id, version: chunk.reserved + 1 });
+        let current = Handle { id, version: chunk.version };
+        let next = Handle { id, version: chunk.reserved + 1 };
         let survivors = self.survivors(chunk, cx);
         let source = cx.random().pick(&survivors).copied();
         let outage = chunk.replicas.iter().find(|node| !self.is_live(**node, cx)).copied().map(|failed| {
@@ -147,7 +149,8 @@ impl Master {
     }
 
     pub(super) fn heartbeat(&mut self, from: Caller, held: Vec<Handle>, cx: &mut Cx) {
-        let (server, now) = (from.node, cx.now.monotonic);
+        let server = from.node;
+        let now = cx.now.monotonic;
         let Some(state) = self.servers.get_mut(usize::from(server.0)) else { return };
         *state = (now, 0);
         let held: BTreeMap<ChunkId, u32> = held.into_iter().map(|chunk| (chunk.id, chunk.version)).collect();

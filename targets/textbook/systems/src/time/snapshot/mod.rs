@@ -130,7 +130,8 @@ impl Snapshots {
             cx.measure(Measurement::new("markers", markers).expected(channels as f64));
             let list =
                 |part: fn(&Report) -> i64| Value::Vector(reports.values().map(|report| part(report).into()).collect());
-            let (balances, in_transit) = (list(|report| report.balance), list(|report| report.in_transit));
+            let balances = list(|report| report.balance);
+            let in_transit = list(|report| report.in_transit);
             cx.ok(*request, Value::record([("balances", balances), ("in-transit", in_transit)]));
             self.collecting.remove(&id);
         }

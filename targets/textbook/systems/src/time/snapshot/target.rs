@@ -55,7 +55,8 @@ pub struct Config {
 
 impl Config {
     pub(super) fn new(options: &Opts) -> Config {
-        let (is_ring, records_channels) = (options.choice("channels") == "ring", options.flag("record_channels"));
+        let is_ring = options.choice("channels") == "ring";
+        let records_channels = options.flag("record_channels");
         Config { nodes: options.integer("nodes") as u16, is_ring, records_channels }
     }
 

@@ -90,13 +90,15 @@ impl ClockSync {
 
     /// Tells each node how far its clock is from the average, once all have been read.
     fn average(&mut self, cx: &mut Cx<Self>) {
-        let (now, nodes) = (self.clock(cx), self.config.skews.len());
+        let now = self.clock(cx);
+        let nodes = self.config.skews.len();
         let readings = self.readings.iter().map(|(node, reading)| (*node, reading.at(now))).chain([(ROOT, (0, 0))]);
         if self.readings.len() + 1 < nodes {
             return;
         }
         let sums = readings.clone().fold((0, 0), |sums, (_, (offset, error))| (sums.0 + offset, sums.1 + error));
-        let (mean, mean_error) = (sums.0 / nodes as i128, sums.1 / nodes as i128);
+        let mean = sums.0 / nodes as i128;
+        let mean_error = sums.1 / nodes as i128;
         for (node, (offset, error)) in readings {
             cx.send(node, Message::Adjust(Estimate::new(mean - offset, mean_error + error, now + offset)));
         }
@@ -144,7 +146,8 @@ impl System for ClockSync {
     }
 
     fn receive(&mut self, from: Caller, message: Message, cx: &mut Cx<Self>) {
-        let (now, is_berkeley) = (self.clock(cx), self.config.algorithm == Algorithm::Berkeley);
+        let now = self.clock(cx);
+        let is_berkeley = self.config.algorithm == Algorithm::Berkeley;
         match message {
             Message::Poll(polled_at) => {
                 if let Some((time, error)) = if is_berkeley { Some((now, 1)) } else { self.time(cx) } {

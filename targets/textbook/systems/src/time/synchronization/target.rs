@@ -72,7 +72,8 @@ impl Config {
             "ntp" => Algorithm::Ntp,
             _ => Algorithm::Cristian,
         };
-        let (nodes, max) = (options.integer("nodes"), options.duration("skew").as_micros() as u64);
+        let nodes = options.integer("nodes");
+        let max = options.duration("skew").as_micros() as u64;
         let skew = |node: u64| if node == 0 { 0 } else { seed.decide(&[node]).below(2 * max + 1) as i64 - max as i64 };
         Config {
             algorithm,

@@ -157,7 +157,8 @@ fn check_seeds(runner: &Runner, seeds: &Mutex<Range<u64>>) -> Vec<u64> {
 #[requires("userns", "root", "x86_64", "dockerd", "docker", "docker-compose", "ip", "musl-gcc")]
 #[test]
 fn generated_projects_behave_as_under_docker_compose_as_root() {
-    let (_machine, runner) = (share_machine(), Runner::start());
+    let _machine = share_machine();
+    let runner = Runner::start();
     let seeds = Mutex::new(oracle_seeds(0..12));
     let mut failed = Vec::new();
     std::thread::scope(|scope| {

@@ -147,7 +147,8 @@ impl Script<'_> {
     }
 
     fn names(&mut self, service: &Service, peer: &Service) {
-        let (project, name) = (&self.project.name, peer.name);
+        let project = &self.project.name;
+        let name = peer.name;
         let mut names = vec![name.to_owned(), name.to_uppercase(), service.name.into(), GATEWAY.into(), "extra".into()];
         for suffix in ["-default", "-back", "-host", &format!(".{project}_back")] {
             names.push(format!("{name}{suffix}"));

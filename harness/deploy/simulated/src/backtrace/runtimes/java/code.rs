@@ -79,7 +79,8 @@ impl Jvm<'_> {
         for descriptor in table.chunks_exact(size) {
             let field =
                 |name| Some(i32::from_le_bytes(*descriptor.get(self.address(0, name)? as usize..)?.first_chunk()?));
-            let (position, scope) = (field("PcDesc::_pc_offset")?, field("PcDesc::_scope_decode_offset")?);
+            let position = field("PcDesc::_pc_offset")?;
+            let scope = field("PcDesc::_scope_decode_offset")?;
             if position >= offset && scope > 0 {
                 return Some((scope as u64, position == offset));
             }
@@ -99,8 +100,8 @@ impl Jvm<'_> {
                 methods: blob + self.int(blob, "nmethod::_metadata_offset")?,
             });
         }
-        let (constant, scopes) =
-            (self.pointer(blob, "nmethod::_immutable_data")?, self.int(blob, "nmethod::_scopes_data_offset")?);
+        let constant = self.pointer(blob, "nmethod::_immutable_data")?;
+        let scopes = self.int(blob, "nmethod::_scopes_data_offset")?;
         let mutable = self.pointer(blob, "CodeBlob::_mutable_data")?;
         Some(DebugInfo {
             code: blob + self.int(blob, "CodeBlob::_code_offset")?,

@@ -67,7 +67,9 @@ impl Jvm<'_> {
             return None;
         }
         let mut table = self.numbers(self.bytecodes(method)?.end)?;
-        let (mut start, mut line, mut nearest) = (0, 0, None);
+        let mut start = 0;
+        let mut line = 0;
+        let mut nearest = None;
         for _ in 0..MAX_LINES {
             let (bytecodes, lines) = match table.byte()? {
                 END => break,

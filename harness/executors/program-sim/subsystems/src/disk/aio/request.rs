@@ -51,7 +51,8 @@ impl Request {
         let notifier = has_notifier.then(|| notifier::resolve(cx, call, iocb.eventfd)).transpose()?;
         let file = identity::of_descriptor(cx, call, iocb.descriptor)?;
         let flags = fcntl(&descriptor, FcntlArg::F_GETFL).map_err(io::Error::from)?;
-        let (is_sync, is_direct) = (matches!(iocb.opcode, iocb::FSYNC | iocb::FDSYNC), flags & libc::O_DIRECT != 0);
+        let is_sync = matches!(iocb.opcode, iocb::FSYNC | iocb::FDSYNC);
+        let is_direct = flags & libc::O_DIRECT != 0;
         let buffers = match is_sync {
             _ if iocb.reserved != 0 => return Err(Errno(libc::EINVAL)),
             _ if flags & libc::O_PATH != 0 => return Err(Errno(libc::EBADF)),
@@ -83,7 +84,8 @@ impl Request {
             at += length as usize;
         }
         let is_durable = flags & libc::O_DSYNC != 0 || iocb.rw_flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
-        let (syncs, is_asynchronous) = (is_sync || iocb.is_write() && is_durable, is_sync || is_direct);
+        let syncs = is_sync || iocb.is_write() && is_durable;
+        let is_asynchronous = is_sync || is_direct;
         notifier.into_iter().for_each(|file| cx.kernel_mut().retain(file));
         Ok(Request { file: file.id, syncs, is_asynchronous, iocb, address, descriptor, buffers, data, start, notifier })
     }
@@ -92,7 +94,8 @@ impl Request {
     pub(super) fn complete(mut self, cx: &mut Context, pid: Pid, ring: u64) {
         let result = self.perform(cx, pid).map_or_else(|Errno(errno)| -i64::from(errno), |length| length as i64);
         // A program that has unmapped its ring gets no event.
-        let (memory, event) = (Memory(cx, pid), [self.iocb.data, self.address, result as u64, 0]);
+        let memory = Memory(cx, pid);
+        let event = [self.iocb.data, self.address, result as u64, 0];
         let _ = AioRing::load(&memory, ring).and_then(|ring| ring.push(&memory, &event));
         if let Some(file) = self.notifier {
             notifier::signal(cx, file);
@@ -105,13 +108,15 @@ impl Request {
         self.notifier.into_iter().for_each(|file| cx.kernel_mut().release(file));
         let flags = fcntl(&self.descriptor, FcntlArg::F_GETFL).ok()?;
         let appends = flags & libc::O_APPEND != 0 || self.iocb.rw_flags & libc::RWF_APPEND != 0;
-        let (offset, data) = ((!appends).then_some(self.iocb.offset as u64), self.data.split_off(self.start));
+        let offset = (!appends).then_some(self.iocb.offset as u64);
+        let data = self.data.split_off(self.start);
         let reaches_disk = self.iocb.is_write() && (self.syncs || self.is_asynchronous);
         reaches_disk.then_some(InterruptedWrite { inode: self.file.1, offset, data })
     }
 
     fn perform(&mut self, cx: &Context, pid: Pid) -> Result<usize, Errno> {
-        let (Iocb { opcode, offset, rw_flags, .. }, data) = (self.iocb, &mut self.data[self.start..]);
+        let Iocb { opcode, offset, rw_flags, .. } = self.iocb;
+        let data = &mut self.data[self.start..];
         match opcode {
             iocb::FSYNC => Ok(self.descriptor.sync_all().map(|()| 0)?),
             iocb::FDSYNC => Ok(self.descriptor.sync_data().map(|()| 0)?),

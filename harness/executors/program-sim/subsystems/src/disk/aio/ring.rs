@@ -27,7 +27,8 @@ fn bytes(events: u64) -> u64 {
 
 /// Returns the address of a new ring.
 pub(super) fn map(cx: &mut Context, call: &Call, events: u64) -> Result<u64, Errno> {
-    let (protection, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
+    let protection = libc::PROT_READ | libc::PROT_WRITE;
+    let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
     let args = [0, bytes(events), protection as u64, flags as u64, u64::MAX, 0];
     let address = checked(cx.execute(call.tid, libc::SYS_mmap, args))? as u64;
     AioRing::create(&Memory(cx, call.tid), address, bytes(events), call.pid).map(|()| address)

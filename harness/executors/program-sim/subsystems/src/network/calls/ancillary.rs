@@ -29,7 +29,9 @@ pub(super) struct Sending {
 
 /// Lays out control messages for a buffer, given as address and length. Also returns whether they were cut short.
 pub(super) fn encode(messages: Vec<Control>, [address, room]: [u64; 2]) -> (Vec<u8>, bool) {
-    let (room, mut bytes, mut is_cut) = (if address == 0 { 0 } else { room as usize }, Vec::new(), false);
+    let room = if address == 0 { 0 } else { room as usize };
+    let mut bytes = Vec::new();
+    let mut is_cut = false;
     for (level, kind, data) in messages {
         let length = (HEADER + data.len()).min(room - bytes.len());
         is_cut |= length < HEADER + data.len();
@@ -103,7 +105,8 @@ impl SocketCall<'_> {
         };
         let interface = int(if datagram.is_local && own.is_loopback() { 1 } else { 2 });
         let socket = self.socket()?;
-        let (ip, is_ipv4) = (address::octets(to.ip(), false), to.is_ipv4());
+        let ip = address::octets(to.ip(), false);
+        let is_ipv4 = to.is_ipv4();
         let candidates = [
             (true, SOL_SOCKET, libc::SO_TIMESTAMP, libc::SCM_TIMESTAMP, time(1000)),
             (true, SOL_SOCKET, libc::SO_TIMESTAMPNS, libc::SCM_TIMESTAMPNS, time(1)),

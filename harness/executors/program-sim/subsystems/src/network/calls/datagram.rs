@@ -27,7 +27,8 @@ impl SocketCall<'_> {
         if let Some((protocol, port)) = self.netlink {
             return self.answer_netlink(protocol, port, &payload).map(|()| length);
         }
-        let (to, sending) = (self.datagram_destination(message)?, self.sending(message)?);
+        let to = self.datagram_destination(message)?;
+        let sending = self.sending(message)?;
         self.check_error()?;
         let has_more = self.has_flag(libc::MSG_MORE);
         let socket = self.socket()?;
@@ -96,7 +97,8 @@ impl SocketCall<'_> {
     }
 
     fn receive_datagram(&mut self, message: &Message) -> CallResult<usize> {
-        let (peeks, is_error) = (self.has_flag(libc::MSG_PEEK), self.has_flag(libc::MSG_ERRQUEUE));
+        let peeks = self.has_flag(libc::MSG_PEEK);
+        let is_error = self.has_flag(libc::MSG_ERRQUEUE);
         if !is_error {
             self.check_error()?;
         }
@@ -106,13 +108,15 @@ impl SocketCall<'_> {
             (_, true) => socket.peek_datagram().cloned(),
             (_, false) => socket.pop_datagram(),
         };
-        let (datagram, is_ipv6) = (datagram.ok_or(Errno(libc::EAGAIN))?, socket.is_ipv6);
+        let datagram = datagram.ok_or(Errno(libc::EAGAIN))?;
+        let is_ipv6 = socket.is_ipv6;
         if is_error && socket.error_queue.is_empty() {
             socket.error = None;
         }
         let sender = if self.netlink.is_some() { netlink::address(0) } else { address::encode(datagram.from, is_ipv6) };
         let (control, is_cut) = encode(self.received(&datagram, is_error)?, message.control);
-        let (length, flag) = (datagram.payload.len(), |condition, flag| if condition { flag } else { 0 });
+        let length = datagram.payload.len();
+        let flag = |condition, flag| if condition { flag } else { 0 };
         let flags = flag(length > message.length(), libc::MSG_TRUNC)
             | flag(is_cut, libc::MSG_CTRUNC)
             | flag(is_error, libc::MSG_ERRQUEUE);

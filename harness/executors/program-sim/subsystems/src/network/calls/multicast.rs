@@ -56,7 +56,8 @@ impl SocketCall<'_> {
 
     /// The value of `IP_MULTICAST_IF` for an `in_addr`, an `ip_mreq` or an `ip_mreqn`.
     pub(super) fn multicast_interface(&self, given: &[u8]) -> CallResult<Vec<u8>> {
-        let (address, index) = (field(given, 4).or(field(given, 0))?, field(given, 8).unwrap_or_default());
+        let address = field(given, 4).or(field(given, 0))?;
+        let index = field(given, 8).unwrap_or_default();
         let interface = self.interface(index, address).ok_or(Errno(EADDRNOTAVAIL))?;
         Ok(if interface.is_loopback() { interface.ip.octets() } else { address }.into())
     }

@@ -114,9 +114,11 @@ fn number(value: i32) -> Vec<u8> {
 impl SocketCall<'_> {
     pub(super) fn get_option(&mut self) -> CallResult {
         let [_, level, name, address, length, _] = self.call.args;
-        let (level, name) = (level as i32, name as i32);
+        let level = level as i32;
+        let name = name as i32;
         let socket = self.socket()?;
-        let (protocol, is_local) = (socket.protocol, socket.is_local());
+        let protocol = socket.protocol;
+        let is_local = socket.is_local();
         let value = match (level, name) {
             (SOL_SOCKET, SO_ERROR) => number(socket.error.take().map_or(0, |error| error as i32)),
             (SOL_SOCKET, SO_ACCEPTCONN) => number((socket.phase == Phase::Listening).into()),
@@ -188,8 +190,9 @@ impl SocketCall<'_> {
 
     #[expect(unsafe_code, reason = "nix has no getsockopt for any option")]
     fn placeholder_option(&self, level: i32, name: i32) -> CallResult<Vec<u8>> {
-        let (placeholder, mut value, mut length) =
-            (self.cx.borrow_argument(self.call, 0)?, vec![0; MAX_VALUE], MAX_VALUE as u32);
+        let placeholder = self.cx.borrow_argument(self.call, 0)?;
+        let mut value = vec![0; MAX_VALUE];
+        let mut length = MAX_VALUE as u32;
         // SAFETY: Linux writes at most `length` bytes.
         let result =
             unsafe { getsockopt(placeholder.as_raw_fd(), level, name, value.as_mut_ptr().cast(), &raw mut length) };
@@ -218,7 +221,8 @@ fn buffer_size(given: &[u8], minimum: i32) -> CallResult<Vec<u8>> {
 
 /// A `tcp_info` with the state, the segment size, the queues and the round-trip time.
 fn tcp_info(socket: &Socket) -> Vec<u8> {
-    let (mut words, (mean, variation)) = ([0; 26], socket.round_trip());
+    let mut words = [0; 26];
+    let (mean, variation) = socket.round_trip();
     words[0] = socket.linux_state().into();
     (words[4], words[5], words[15], words[20]) = (MSS as u32, MSS as u32, MTU as u32, 10);
     (words[6], words[7]) = match socket.phase {

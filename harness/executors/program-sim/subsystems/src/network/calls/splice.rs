@@ -28,7 +28,8 @@ impl SocketCall<'_> {
     pub(super) fn send_file(&mut self) -> CallResult {
         let [_, fd, offset_address, count, ..] = self.call.args;
         self.check_ends(1, libc::S_IFREG)?;
-        let (tid, mut file) = (self.call.tid, File::from(self.cx.borrow(self.call.tid, fd as i32)?));
+        let tid = self.call.tid;
+        let mut file = File::from(self.cx.borrow(self.call.tid, fd as i32)?);
         self.write_stream(self.call.progress as usize, count.min(MAX_TRANSFER) as usize, |call, _, length| {
             let offset =
                 if offset_address == 0 { file.stream_position()? } else { call.cx.get(tid, offset_address)? };
@@ -68,7 +69,8 @@ impl SocketCall<'_> {
 
     pub(super) fn splice_to_pipe(&mut self) -> CallResult {
         self.check_ends(2, libc::S_IFIFO)?;
-        let (pipe, bytes) = (Descriptor::argument(self.cx, self.call, 2)?, self.peek(self.call.args[4] as usize));
+        let pipe = Descriptor::argument(self.cx, self.call, 2)?;
+        let bytes = self.peek(self.call.args[4] as usize);
         if bytes.is_empty() {
             return if self.call.args[4] == 0 { Ok(Outcome::Return(0)) } else { self.await_input(0) };
         }

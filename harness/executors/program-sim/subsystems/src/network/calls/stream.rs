@@ -13,7 +13,8 @@ impl SocketCall<'_> {
     /// Transfers the call's messages. `transfer` gets each one with the number of its bytes that are done. The progress
     /// of a batch has the index of the message in its upper half.
     pub(super) fn each_stream_message(&mut self, transfer: fn(&mut Self, &Message, usize) -> CallResult) -> CallResult {
-        let (first, mut done) = (self.call.progress >> 32, self.call.progress as u32 as usize);
+        let first = self.call.progress >> 32;
+        let mut done = self.call.progress as u32 as usize;
         let step = |call: &mut Self, index, done: usize| {
             let message = call.message(index)?;
             // The program may have shortened the buffers of a blocked call.
@@ -102,7 +103,8 @@ impl SocketCall<'_> {
         if self.has_flag(libc::MSG_ERRQUEUE | libc::MSG_OOB) {
             return Err(Errno(if self.has_flag(libc::MSG_OOB) { libc::EINVAL } else { libc::EAGAIN }));
         }
-        let (length, peeks) = (message.length(), self.has_flag(libc::MSG_PEEK));
+        let length = message.length();
+        let peeks = self.has_flag(libc::MSG_PEEK);
         let target =
             if self.has_flag(libc::MSG_WAITALL) { length } else { self.socket()?.options.low_water().min(length) };
         let mut done = if peeks { 0 } else { done };
@@ -144,7 +146,8 @@ impl SocketCall<'_> {
     /// Waits for more than the `done` bytes that a call has received, unless no more can come.
     pub(super) fn await_input(&mut self, done: usize) -> CallResult {
         let socket = self.socket()?;
-        let (phase, is_shut) = (socket.phase, socket.is_shut_for_reading());
+        let phase = socket.phase;
+        let is_shut = socket.is_shut_for_reading();
         if done == 0 && !socket.peer_finished() {
             self.check_error()?;
         }

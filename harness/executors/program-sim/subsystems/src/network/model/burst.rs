@@ -21,19 +21,22 @@ impl Wire {
         spec: BurstSpec,
         port: Option<u16>,
     ) -> Vec<BurstResult> {
-        let (count, payload) = (spec.count.min(MAX_COUNT), vec![0; spec.size.clamp(48, 1472)]);
+        let count = spec.count.min(MAX_COUNT);
+        let payload = vec![0; spec.size.clamp(48, 1472)];
         let send_time = |number: u32| now + nanos(spec.every.saturating_mul(number));
         let mut copy = self.without_frames();
         for number in 0..count {
             for (link, &(from, to)) in links.iter().enumerate() {
                 let end = |host, port| Endpoint { host, address: (self.address(host), port).into() };
-                let (from, to) = (end(from, port.unwrap_or(PROBE_PORT)), end(to, PROBE_PORT));
+                let from = end(from, port.unwrap_or(PROBE_PORT));
+                let to = end(to, PROBE_PORT);
                 let header = Header::Probe { link, number };
                 copy.send(send_time(number), Frame { from, to, header, payload: payload.clone() });
             }
         }
         let empty = BurstResult { sent: count, latencies: vec![None; count as usize], ..BurstResult::default() };
-        let (mut results, mut highest) = (vec![empty; links.len()], vec![0; links.len()]);
+        let mut results = vec![empty; links.len()];
+        let mut highest = vec![0; links.len()];
         while let Some(at) = copy.next_arrival().filter(|at| *at <= send_time(count) + nanos(spec.wait)) {
             let Some(Frame { header: Header::Probe { link, number }, payload: arrived, .. }) = copy.arrive() else {
                 continue;

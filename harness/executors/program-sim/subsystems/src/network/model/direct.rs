@@ -17,11 +17,13 @@ impl Model {
 
     /// The route of a socket whose peer has the file `peer`, if only latency could happen to a small write.
     pub(crate) fn direct_route(&self, id: SocketId, peer: FileId) -> Option<Route> {
-        let (sender, receiver) = (self.sockets.get(&id)?, self.sockets.get(&id.peer())?);
+        let sender = self.sockets.get(&id)?;
+        let receiver = self.sockets.get(&id.peer())?;
         if !sender.is_open() || !receiver.is_open() {
             return None;
         }
-        let (sending, receiving) = (sender.connection.as_ref()?, receiver.connection.as_ref()?);
+        let sending = sender.connection.as_ref()?;
+        let receiving = receiver.connection.as_ref()?;
         let position = sending.stream_end();
         // A message must not overtake the model's segments.
         if !receiving.has_received(position) {

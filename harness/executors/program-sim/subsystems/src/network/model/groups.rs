@@ -31,7 +31,8 @@ impl Socket {
 
     /// Whether the socket's memberships accept a frame. `None` if it has not joined the frame's group.
     fn accepts_sender(&self, frame: &Frame) -> Option<bool> {
-        let (sender, group) = (frame.from.address.ip(), frame.to.address.ip());
+        let sender = frame.from.address.ip();
+        let group = frame.to.address.ip();
         let joined =
             self.memberships.iter().filter(|one| one.group == group && one.is_loopback == sender.is_loopback());
         joined.map(|one| one.source.is_none_or(|source| source == sender)).max()
@@ -57,7 +58,8 @@ impl Model {
 
     /// Sends a copy of a datagram to each host, so that each meets the faults of its own link.
     pub(super) fn flood(&mut self, id: SocketId, mut frame: Frame, mut header: IpHeader) -> Result<(), Errno> {
-        let (options, is_multicast) = (&self.socket(id)?.options, frame.to.address.ip().is_multicast());
+        let options = &self.socket(id)?.options;
+        let is_multicast = frame.to.address.ip().is_multicast();
         if is_multicast {
             header.hop_limit = options.number(IPPROTO_IP, libc::IP_MULTICAST_TTL).unwrap_or(1) as u8;
         }

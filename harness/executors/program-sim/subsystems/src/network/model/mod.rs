@@ -103,7 +103,9 @@ impl Model {
     }
 
     fn receive(&mut self, frame: Frame) {
-        let (from, to, arrived_at) = (frame.from.address, frame.to.address, self.now);
+        let from = frame.from.address;
+        let to = frame.to.address;
+        let arrived_at = self.now;
         let is_local = frame.from.host == frame.to.host;
         match frame.header {
             Header::Tcp(id, segment) => self.receive_segment(id, segment, frame),
@@ -128,7 +130,8 @@ impl Model {
                 };
                 let is_queued = socket.options.is_on(option.0, option.1);
                 if is_queued && socket.error_queue.len() < MAX_QUEUED_ERRORS {
-                    let (header, payload) = (IpHeader::DEFAULT, frame.payload);
+                    let header = IpHeader::DEFAULT;
+                    let payload = frame.payload;
                     socket.error_queue.push_back(Datagram {
                         from,
                         to,
@@ -215,7 +218,8 @@ impl Model {
             self.sockets.remove(&id);
             return;
         }
-        let (state, is_finished) = (connection.state, connection.is_finished());
+        let state = connection.state;
+        let is_finished = connection.is_finished();
         let is_idle = state == State::Established && connection.unread() == 0 && !connection.peer_finished();
         let deferred_until = socket.listener.map(|(_, until)| until).filter(|until| is_idle && *until > self.now);
         socket.timer = connection.deadline().into_iter().chain(deferred_until).min();
@@ -248,8 +252,12 @@ impl Model {
 
     fn deliver_datagram(&mut self, id: SocketId, header: IpHeader, frame: Frame) {
         let Some(socket) = self.sockets.get_mut(&id) else { return };
-        let (from, to, is_local) = (frame.from.address, frame.to.address, frame.from.host == frame.to.host);
-        let (arrived_at, drops, payload) = (self.now, socket.drops, frame.payload);
+        let from = frame.from.address;
+        let to = frame.to.address;
+        let is_local = frame.from.host == frame.to.host;
+        let arrived_at = self.now;
+        let drops = socket.drops;
+        let payload = frame.payload;
         socket.push_datagram(Datagram { from, to, is_local, header, arrived_at, drops, payload });
         self.changed.insert(id);
     }

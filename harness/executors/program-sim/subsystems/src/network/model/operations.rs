@@ -57,7 +57,8 @@ impl Model {
     }
 
     pub(crate) fn bind(&mut self, id: SocketId, address: SocketAddr) -> Result<(), Errno> {
-        let (socket, ip) = (self.sockets.get(&id).ok_or(Errno::EINVAL)?, address.ip());
+        let socket = self.sockets.get(&id).ok_or(Errno::EINVAL)?;
+        let ip = address.ip();
         let is_free = socket.options.is_on(IPPROTO_IP, libc::IP_FREEBIND)
             || socket.options.is_on(IPPROTO_IPV6, libc::IPV6_FREEBIND);
         if ip.is_ipv4() && socket.is_ipv6_only() {
@@ -99,7 +100,8 @@ impl Model {
         let conflicts = |(other_id, other): (SocketId, &Socket)| {
             let both = |option| socket.options.is_on(SOL_SOCKET, option) && other.options.is_on(SOL_SOCKET, option);
             let shared = both(libc::SO_REUSEPORT) || (both(libc::SO_REUSEADDR) && other.phase != Phase::Listening);
-            let (ours, theirs) = (address.ip(), other.local.ip());
+            let ours = address.ip();
+            let theirs = other.local.ip();
             other_id != id && !shared && (socket.covers(ours, theirs) || other.covers(theirs, ours))
         };
         match self.bound_to(socket.host, socket.protocol, address.port()).any(conflicts) {
@@ -140,8 +142,8 @@ impl Model {
     ) -> Result<(Endpoint, Endpoint), Errno> {
         let loopback: IpAddr = if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
         let socket = self.sockets.get(&id).ok_or(Errno::EINVAL)?;
-        let (host, bound) =
-            (socket.host, source.or(Some(socket.local.ip())).filter(|ip| !ip.is_unspecified() && !is_group(*ip)));
+        let host = socket.host;
+        let bound = source.or(Some(socket.local.ip())).filter(|ip| !ip.is_unspecified() && !is_group(*ip));
         if address.ip().is_unspecified() {
             address.set_ip(bound.filter(|ip| ip.is_ipv4() == address.is_ipv4()).unwrap_or(loopback));
         }
@@ -165,7 +167,8 @@ impl Model {
 
     /// Starts the handshake of an idle TCP socket, or sets the peer of a UDP socket.
     pub(crate) fn connect(&mut self, id: SocketId, address: SocketAddr) -> Result<(), Errno> {
-        let ((from, to), now) = (self.route(id, None, address)?, self.now);
+        let (from, to) = self.route(id, None, address)?;
+        let now = self.now;
         let socket = self.socket(id)?;
         socket.remote = Some(to);
         if !is_group(socket.local.ip()) {
@@ -207,7 +210,8 @@ impl Model {
         let socket = self.socket(id)?;
         socket.shut_read |= reads;
         socket.shut_write |= writes;
-        let (is_connected, shut_read) = (socket.remote.is_some() && socket.phase != Phase::Closed, socket.shut_read);
+        let is_connected = socket.remote.is_some() && socket.phase != Phase::Closed;
+        let shut_read = socket.shut_read;
         if socket.shut_write {
             self.drive(id, |connection, now| connection.finish(now, shut_read));
         }
@@ -240,8 +244,11 @@ impl Model {
 
     /// Queues a datagram that the socket's own kernel has produced.
     pub(crate) fn queue_reply(&mut self, id: SocketId, payload: Vec<u8>) -> Result<(), Errno> {
-        let (arrived_at, socket) = (self.now, self.socket(id)?);
-        let (from, to, header) = (socket.local, socket.local, IpHeader::DEFAULT);
+        let arrived_at = self.now;
+        let socket = self.socket(id)?;
+        let from = socket.local;
+        let to = socket.local;
+        let header = IpHeader::DEFAULT;
         socket.push_datagram(Datagram { from, to, is_local: true, header, arrived_at, drops: 0, payload });
         Ok(())
     }

@@ -93,7 +93,8 @@ impl Frame {
     /// Names the frame, for a decision about it. Traffic on other connections does not change the name of a segment. Other
     /// frames have only their `number` on their link.
     pub(super) fn key(&self, number: u64) -> [u64; 6] {
-        let (from, to) = (self.from.host as u64, self.to.host as u64);
+        let from = self.from.host as u64;
+        let to = self.to.host as u64;
         let Header::Tcp(_, segment) = self.header else { return [from, to, 0, number, 0, 0] };
         let ports = u64::from(self.from.address.port()) << 16 | u64::from(self.to.address.port());
         [from, to, ports, segment.sequence, segment.acknowledged, segment.kind as u64]

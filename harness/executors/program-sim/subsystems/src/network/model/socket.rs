@@ -119,7 +119,8 @@ impl Socket {
     /// A new socket with the same addresses and options.
     pub(super) fn offspring(&self) -> Socket {
         let Socket { host, protocol, is_ipv6, local, requested, .. } = *self;
-        let (options, memberships) = (self.options.clone(), self.memberships.clone());
+        let options = self.options.clone();
+        let memberships = self.memberships.clone();
         Socket { local, requested, options, memberships, ..Socket::new(host, protocol, is_ipv6) }
     }
 
@@ -218,8 +219,10 @@ impl Socket {
     /// The events that Linux's `tcp_poll` and `datagram_poll` report.
     fn events(&self) -> i16 {
         let when = |condition: bool, events: i16| if condition { events } else { 0 };
-        let (readable, writable) = (POLLIN | POLLRDNORM, POLLOUT | POLLWRNORM);
-        let (shut_read, shut_write) = (self.is_shut_for_reading(), self.is_shut_for_writing());
+        let readable = POLLIN | POLLRDNORM;
+        let writable = POLLOUT | POLLWRNORM;
+        let shut_read = self.is_shut_for_reading();
+        let shut_write = self.is_shut_for_writing();
         let common = when(self.error.is_some() || !self.error_queue.is_empty(), POLLERR)
             | when(shut_read, readable | POLLRDHUP)
             | when(shut_read && shut_write, POLLHUP);

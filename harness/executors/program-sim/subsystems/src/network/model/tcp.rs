@@ -307,7 +307,8 @@ impl Connection {
         let allowed = self.congestion_window.min(self.unacknowledged.len() as u64);
         let end = self.peer_window_end.min(self.acknowledged + allowed);
         while self.next < end {
-            let (start, length) = ((self.next - self.acknowledged) as usize, (end - self.next).min(MAX_SEGMENT));
+            let start = (self.next - self.acknowledged) as usize;
+            let length = (end - self.next).min(MAX_SEGMENT);
             let payload = self.unacknowledged.make_contiguous()[start..][..length as usize].to_vec();
             let segment = self.segment(now, SegmentKind::Data, None);
             self.output.push((segment, payload));

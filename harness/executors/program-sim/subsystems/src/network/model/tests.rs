@@ -22,7 +22,8 @@ impl Pair {
             model.wire.add_host(name.into()).unwrap();
         }
         let address = (model.wire.address(2), PORT).into();
-        let (client, listener) = (model.create(1, Protocol::Tcp, false), model.create(2, Protocol::Tcp, false));
+        let client = model.create(1, Protocol::Tcp, false);
+        let listener = model.create(2, Protocol::Tcp, false);
         model.bind(listener, address).unwrap();
         model.listen(listener, 1).unwrap();
         model.connect(client, address).unwrap();
@@ -62,7 +63,8 @@ impl Pair {
 
 #[test]
 fn a_stream_arrives_intact_unless_corruption_is_undetected() {
-    let (millis, share) = (Duration::from_millis, 100_000);
+    let millis = Duration::from_millis;
+    let share = 100_000;
     let mut rules = vec![
         Rule { loss: share, ..Rule::OPEN },
         Rule { duplicate: share, corrupt: share, ..Rule::OPEN },

@@ -130,7 +130,8 @@ impl Wire {
 
     /// A copy with the same hosts and rules, and no frame in flight.
     pub(super) fn without_frames(&self) -> Wire {
-        let (hosts, links) = (self.hosts.clone(), self.links.clone());
+        let hosts = self.hosts.clone();
+        let links = self.links.clone();
         Wire {
             hosts,
             links,
@@ -226,7 +227,8 @@ impl Wire {
     /// The least latency of the frames of a connection and the key of their decisions, unless a fault could affect this
     /// frame or its acknowledgement.
     pub(super) fn healthy_latency(&self, frame: &Frame) -> Option<(u64, u64)> {
-        let (from, to) = (frame.from.host, frame.to.host);
+        let from = frame.from.host;
+        let to = frame.to.host;
         if !self.owns(from, frame.from.address.ip()) || !self.owns(to, frame.to.address.ip()) {
             return None;
         }
@@ -247,7 +249,8 @@ impl Wire {
 
     /// Applies the link's rule to a frame and queues the result.
     pub(super) fn send(&mut self, now: u64, frame: Frame) {
-        let (from, to) = (frame.from.host, frame.to.host);
+        let from = frame.from.host;
+        let to = frame.to.host;
         if !self.owns(from, frame.from.address.ip()) {
             return self.record_drop(now, &frame);
         }
@@ -255,7 +258,8 @@ impl Wire {
             return self.queue(now, now, frame);
         }
         let link = self.links.entry((from, to)).or_default();
-        let (number, rule) = (link.next_frame, link.rule_for(&frame));
+        let number = link.next_frame;
+        let rule = link.rule_for(&frame);
         link.next_frame += 1;
         let latency = LATENCY + self.latency_seed.decide(&frame.key(number)).below(LATENCY);
         link.last_arrival = link.last_arrival.max(now + latency);
@@ -320,7 +324,8 @@ impl Wire {
 
     /// Resets the connection that would carry a segment, if the rule of the segment's link says so.
     pub(super) fn reset_if_selected(&mut self, now: u64, frame: &Frame) {
-        let (from, to) = (frame.from.host, frame.to.host);
+        let from = frame.from.host;
+        let to = frame.to.host;
         let rules = [(from, to), (to, from)].map(|ends| self.link(ends).rule_for(frame).active);
         if rules[0].rule.reset && FrameRule::resets_now(rules, now) {
             self.forge_resets(now, now + 2 * LATENCY, frame);

@@ -31,7 +31,8 @@ pub(super) struct Listings(BTreeMap<(Pid, i32), (FileId, Vec<Entry>)>);
 
 impl Listings {
     pub(super) fn getdents64(&mut self, cx: &Context, call: &Call, inodes: &mut Inodes) -> Result<i64, Errno> {
-        let (fd, capacity) = (call.args[0] as i32, call.args[2] as u32 as usize);
+        let fd = call.args[0] as i32;
+        let capacity = call.args[2] as u32 as usize;
         let mut directory = File::from(cx.borrow(call.tid, fd)?);
         let file = identity::of_file(&directory)?;
         if file.kind != libc::S_IFDIR {
@@ -100,7 +101,8 @@ fn simulated_entries(cx: &Context, call: &Call, directory: &Path, real: Vec<Entr
 #[expect(unsafe_code, reason = "the standard library cannot list an open descriptor")]
 fn read_sorted(directory: &mut File) -> Result<Vec<Entry>, Errno> {
     directory.rewind()?;
-    let (mut entries, mut buffer) = (Vec::new(), vec![0_u8; 32 << 10]);
+    let mut entries = Vec::new();
+    let mut buffer = vec![0_u8; 32 << 10];
     loop {
         // SAFETY: the kernel writes at most `buffer.len()` bytes.
         let length =

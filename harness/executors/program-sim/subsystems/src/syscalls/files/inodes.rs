@@ -221,13 +221,17 @@ impl Inodes {
     pub(super) fn mount_table(&mut self, view: View, details: bool) -> String {
         let mounts = mounts::visible(view, &self.own_mounts);
         let line = |(index, (point, mount)): (usize, (&String, &mounts::Mount))| {
-            let ([source, kind], access) = (mount.file_system.names(), mount.access);
+            let [source, kind] = mount.file_system.names();
+            let access = mount.access;
             if !details {
                 return format!("{source} {point} {kind} {access},relatime 0 0\n");
             }
             let parent = mounts.keys().take(index).rposition(|above| Path::new(point).starts_with(above)).unwrap_or(0);
             let device = self.device(mount.device).0;
-            let (id, parent, major, minor) = (index + 1, parent + 1, libc::major(device), libc::minor(device));
+            let id = index + 1;
+            let parent = parent + 1;
+            let major = libc::major(device);
+            let minor = libc::minor(device);
             format!("{id} {parent} {major}:{minor} / {point} {access},relatime - {kind} {source} {access}\n")
         };
         mounts.iter().enumerate().map(line).collect()

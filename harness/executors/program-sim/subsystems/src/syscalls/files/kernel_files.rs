@@ -136,7 +136,8 @@ impl KernelFiles {
                 let [busy, idle] = self.cpu_ticks(cx, host);
                 // All work is on the first CPU.
                 let others: Vec<_> = (1..cpus).map(|cpu| format!("cpu{cpu} 0 0 0 {} 0 0 0 0 0 0\n", busy + idle)).collect();
-                let (others, all_idle) = (others.concat(), idle + (busy + idle) * u64::from(cpus - 1));
+                let others = others.concat();
+                let all_idle = idle + (busy + idle) * u64::from(cpus - 1);
                 format!(
                     "cpu  {busy} 0 0 {all_idle} 0 0 0 0 0 0\ncpu0 {busy} 0 0 {idle} 0 0 0 0 0 0\n{others}intr 0\nctxt 0\nbtime {}\n\
                      processes 1\nprocs_running 1\nprocs_blocked 0\nsoftirq{}\n",
@@ -146,7 +147,8 @@ impl KernelFiles {
             }
             "swaps" => "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n".into(),
             "uptime" => {
-                let (up, [_, idle]) = (clocks.uptime(cx, host) / TICK, self.cpu_ticks(cx, host));
+                let up = clocks.uptime(cx, host) / TICK;
+                let [_, idle] = self.cpu_ticks(cx, host);
                 format!("{}.{:02} {}.{:02}\n", up / 100, up % 100, idle / 100, idle % 100)
             }
             "vmstat" => format!(

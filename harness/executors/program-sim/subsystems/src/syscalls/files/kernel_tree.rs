@@ -55,7 +55,8 @@ pub(super) fn inode(path: &Path) -> u64 {
 
 /// Resolves an absolute path for the caller. `follow` applies to a link in the last component.
 pub(super) fn resolve(cx: &Context, call: &Call, path: &Path, follow: bool) -> Result<Node, Errno> {
-    let (mut resolved, pid) = (String::new(), cx.local_id(call.tid, call.pid));
+    let mut resolved = String::new();
+    let pid = cx.local_id(call.tid, call.pid);
     let mut parts = path.iter().skip(1).map(OsStr::to_string_lossy).peekable();
     while let Some(part) = parts.next() {
         if part == ".." {

@@ -104,7 +104,8 @@ impl Files {
             | libc::SYS_statx => (PathArgument::at(cx, call, 1)?, 2),
             _ => (PathArgument::plain(cx, call, 0)?, 1),
         };
-        let (first, second) = (call.args[next], call.args[next + 1]);
+        let first = call.args[next];
+        let second = call.args[next + 1];
         let follows = |flags: i32| flags & libc::AT_SYMLINK_NOFOLLOW == 0;
         match call.number {
             libc::SYS_creat => self.open(cx, call, &path, libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC),
@@ -282,8 +283,8 @@ impl Subsystem for Files {
     fn accessed(&mut self, cx: &mut Context, accesses: &[Access]) {
         for &Access { time, pid, host, inode, kind, .. } in accesses {
             if let AccessKind::Read(bytes) | AccessKind::Write(bytes) = kind {
-                let (now, is_write) =
-                    (Format::Timespec.encode(cx.wall_clock_at(host, time)), matches!(kind, AccessKind::Write(_)));
+                let now = Format::Timespec.encode(cx.wall_clock_at(host, time));
+                let is_write = matches!(kind, AccessKind::Write(_));
                 self.touch((inode.device, inode.number), now, is_write, Some(bytes));
                 self.count_transfer(pid, is_write, bytes);
             }

@@ -108,7 +108,8 @@ pub(super) fn change_attributes(
         _ => (PathArgument::plain(cx, call, 0)?, 0, 1),
     };
     let Ok(file) = path.identify(cx, flags & AT_SYMLINK_NOFOLLOW) else { return Ok(()) };
-    let (inode, value) = (inodes.get(file.id), call.args[next]);
+    let inode = inodes.get(file.id);
+    let value = call.args[next];
     match call.number {
         libc::SYS_truncate | libc::SYS_ftruncate => inode.truncate(value, now),
         libc::SYS_chown | libc::SYS_fchown | libc::SYS_fchownat | libc::SYS_lchown => {
@@ -144,7 +145,8 @@ pub(super) fn change_attributes(
 /// `FALLOC_FL_ZERO_RANGE`. A disk with faults is sparse by itself.
 pub(super) fn allocate(cx: &mut Context, call: &Call, inodes: &mut Inodes, now: Timestamp) -> Result<(), Errno> {
     const PUNCH: i32 = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
-    let ([fd, _, offset, length, ..], mode) = (call.args, call.args[1] as i32);
+    let [fd, _, offset, length, ..] = call.args;
+    let mode = call.args[1] as i32;
     let file = identity::of_argument(cx, call, 0)?;
     let range = offset..offset.saturating_add(length);
     let is_emulated = mode & !(FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE) == 0

@@ -135,7 +135,8 @@ pub(super) fn maps(real: &str, sizes: bool) -> String {
 pub(super) fn rollup(maps: &str) -> Option<String> {
     let mut ranges =
         maps.lines().filter(|line| !line.ends_with("[vsyscall]")).filter_map(|line| line.split(' ').next());
-    let (start, end) = (ranges.next()?.split_once('-')?.0, ranges.next_back()?.split_once('-')?.1);
+    let start = ranges.next()?.split_once('-')?.0;
+    let end = ranges.next_back()?.split_once('-')?.1;
     Some(format!("{start}-{end} ---p 00000000 00:00 0 [rollup]\n{}", memory_use(RESIDENT_KB)))
 }
 

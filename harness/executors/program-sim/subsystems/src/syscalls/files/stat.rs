@@ -111,7 +111,8 @@ fn boot_time() -> [u64; 2] {
 }
 
 fn in_proc(real: Stat, inodes: &mut Inodes, path: &Path, owner: [u32; 2]) -> Stat {
-    let (device, inode) = (inodes.device(real.device).0, kernel_tree::inode(path));
+    let device = inodes.device(real.device).0;
+    let inode = kernel_tree::inode(path);
     // Programs count a process's threads by the links of `task`.
     let is_supervisor = real.device == inodes.proc_device && path.starts_with("/proc/1");
     let links = if path.ends_with("task") && !is_supervisor { real.links } else { 1 };
@@ -151,7 +152,8 @@ pub(super) fn statfs(
     (path, node): (&PathArgument, Node),
 ) -> Result<(), Errno> {
     const ST_VALID: u64 = 0x20;
-    let (mut file_system, mut flags) = (FileSystem::Proc, ST_VALID);
+    let mut file_system = FileSystem::Proc;
+    let mut flags = ST_VALID;
     let is_generated = || generated::path_of(&cx.borrow(call.tid, path.directory).ok()?);
     if !(matches!(node, Node::Generated(_)) || path.is_descriptor() && is_generated().is_some()) {
         checked(cx.execute_call(call))?;

@@ -70,7 +70,8 @@ impl AbstractNames {
         call: &Call,
         run: impl FnOnce(&mut Context) -> Result<Outcome, Errno>,
     ) -> Result<Outcome, Errno> {
-        let (input, output) = (input(cx, call), output(cx, call));
+        let input = input(cx, call);
+        let output = output(cx, call);
         let capacity = output.and_then(|(_, length)| cx.get::<u32>(call.tid, length).ok());
         input.map_or(Ok(()), |place| apply_key(cx, call, place))?;
         let outcome = run(cx);

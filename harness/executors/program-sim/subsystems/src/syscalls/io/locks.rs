@@ -55,9 +55,11 @@ pub(super) fn semaphore(cx: &mut Context, call: &Call) -> Result<Outcome, Errno>
         _ => None,
     };
     let mut operations = cx.read_vec(call.tid, address, count * size_of::<libc::sembuf>())?;
-    let (mut can_wait, mut can_fail) = (false, false);
+    let mut can_wait = false;
+    let mut can_fail = false;
     for [_index, change, flags] in operations.as_chunks_mut::<2>().0.as_chunks_mut().0 {
-        let (is_conditional, old_flags) = (i16::from_ne_bytes(*change) <= 0, i16::from_ne_bytes(*flags));
+        let is_conditional = i16::from_ne_bytes(*change) <= 0;
+        let old_flags = i16::from_ne_bytes(*flags);
         can_wait |= is_conditional && old_flags & NOWAIT == 0;
         can_fail |= is_conditional && old_flags & NOWAIT != 0;
         *flags = (old_flags | NOWAIT).to_ne_bytes();

@@ -14,7 +14,8 @@ pub(super) fn splice(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
         libc::SYS_splice => (0, 2, call.args[5]),
         _ => (0, 1, call.args[3]),
     };
-    let (source, sink) = (Descriptor::argument(cx, call, source)?, Descriptor::argument(cx, call, sink)?);
+    let source = Descriptor::argument(cx, call, source)?;
+    let sink = Descriptor::argument(cx, call, sink)?;
     if source.is_external(cx) || sink.is_external(cx) {
         // The length would depend on a process outside the simulation. Callers fall back to `read` and `write`.
         return Err(Errno(libc::EINVAL));

@@ -160,7 +160,8 @@ impl ClockTable {
     }
 
     pub(super) fn state(&self, cx: &Context, host: Host) -> ClockState {
-        let (HostState { models, reads }, vdso_reads) = (&*self.host(host), cx.kernel().hosts[host as usize].reads);
+        let HostState { models, reads } = &*self.host(host);
+        let vdso_reads = cx.kernel().hosts[host as usize].reads;
         let reads = |clock| reads[clock as usize] + vdso_reads[clock as usize];
         let reading = |clock| models[clock as usize].reading(true_time(clock, cx.now()), reads(clock));
         ClockState { replaced: true, clocks: Clock::ALL.map(reading) }

@@ -111,7 +111,8 @@ impl Timers {
 
     /// The timer that a call's first argument names, and its clock.
     fn find(&self, call: &Call) -> Result<(Key, Source), Errno> {
-        let (pid, id) = (call.pid, call.args[0] as i32);
+        let pid = call.pid;
+        let id = call.args[0] as i32;
         match (call.number, id) {
             (libc::SYS_timer_gettime | libc::SYS_timer_settime, _) => {
                 Ok((Key::Posix(pid, id), self.posix.get(&(pid, id)).ok_or(INVALID)?.source))
@@ -130,7 +131,8 @@ impl Timers {
     }
 
     fn arm(&mut self, cx: &Context, timer: (Key, Source), absolute: bool, setting: [Nanos; 2]) {
-        let ((key, mut source), [interval, mut value]) = (timer, setting);
+        let (key, mut source) = timer;
+        let [interval, mut value] = setting;
         if value == 0 {
             self.armed.remove(&key);
             return;

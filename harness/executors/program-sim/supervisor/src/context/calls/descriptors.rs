@@ -86,7 +86,8 @@ pub(super) fn handle(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
 
 /// `target` is the descriptor that the call replaces, or -1.
 fn duplicate(cx: &mut Context, call: &Call, target: i32) -> Result<Outcome, Errno> {
-    let (process, file) = (cx.kernel.thread(call.thread).process, cx.kernel.file_of(call));
+    let process = cx.kernel.thread(call.thread).process;
+    let file = cx.kernel.file_of(call);
     if file.is_none() && cx.kernel.lookup(process, target).is_none() {
         return Ok(Outcome::Native);
     }
@@ -96,7 +97,8 @@ fn duplicate(cx: &mut Context, call: &Call, target: i32) -> Result<Outcome, Errn
 
 fn channel(cx: &mut Context, call: &Call, output: u64, flags: u64) -> Result<Outcome, Errno> {
     result(cx.execute_call(call))?;
-    let (is_pipe, fds) = (call.number != libc::SYS_socketpair, cx.get::<[i32; 2]>(call.tid, output)?);
+    let is_pipe = call.number != libc::SYS_socketpair;
+    let fds = cx.get::<[i32; 2]>(call.tid, output)?;
     // Both ends stay real if the supervisor is out of descriptors.
     let [Ok(first), Ok(second)] = fds.map(|fd| cx.borrow(call.tid, fd)) else { return Ok(Outcome::Return(0)) };
     let capacity = if is_pipe { pipe_capacity(&first)? } else { SOCKET_CAPACITY };
@@ -130,7 +132,8 @@ fn is_receive_timeout(call: &Call) -> bool {
 
 fn set_receive_timeout(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     result(cx.execute_call(call))?;
-    let ([seconds, micros], file) = (cx.get::<[i64; 2]>(call.tid, call.args[3])?, cx.file(call, 0)?);
+    let [seconds, micros] = cx.get::<[i64; 2]>(call.tid, call.args[3])?;
+    let file = cx.file(call, 0)?;
     // Linux takes a negative time as no wait at all.
     let timeout = u64::try_from(seconds)
         .map_or(0, |seconds| seconds.saturating_mul(1_000_000_000).saturating_add(micros as u64 * 1000));
@@ -146,7 +149,8 @@ fn set_signal(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     let flags = fcntl(&real, FcntlArg::F_GETFL)?;
     let state = cx.kernel.file_mut(file);
     (state.is_nonblocking, state.is_asynchronous) = (flags & libc::O_NONBLOCK != 0, flags & libc::O_ASYNC != 0);
-    let (is_asynchronous, kind) = (state.is_asynchronous, state.kind);
+    let is_asynchronous = state.is_asynchronous;
+    let kind = state.kind;
     cx.files.owners.remove(&file);
     if let Some((owner, signal)) = sys::signal_owner(&real).filter(|_| is_asynchronous) {
         match kind {

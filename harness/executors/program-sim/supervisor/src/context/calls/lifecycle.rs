@@ -66,7 +66,8 @@ pub(super) fn clone(cx: &mut Context, call: &Call, flags: i32) -> Result<Outcome
 
 fn add_child(cx: &mut Context, call: &Call, child: Pid, flags: i32) -> Result<(), Errno> {
     let has = |flag| flags & flag != 0;
-    let (host, parent_id) = (cx.acting_host(call.tid), cx.process(call.pid)?.id);
+    let host = cx.acting_host(call.tid);
+    let parent_id = cx.process(call.pid)?.id;
     let id = cx.kernel.create_process(child, host, Some(parent_id), has(libc::CLONE_FILES))?;
     let caller = cx.process(call.pid)?;
     let family = if call.pid == cx.controller { child } else { caller.family };
@@ -109,7 +110,8 @@ pub(crate) fn exec(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
     }
     cx.attach_shim(pid)
         .map_err(|errno| cx.abort_thread(pid, &format!("cannot map the simulator's memory: {errno}")))?;
-    let (id, sp) = (cx.process_mut(pid)?.id, cx.registers(pid).rsp);
+    let id = cx.process_mut(pid)?.id;
+    let sp = cx.registers(pid).rsp;
     cx.kernel.process_mut(id).first_sp = sp;
     cx.end_vfork(pid);
     cx.events.push_back(Event::Exec(pid));
@@ -120,7 +122,8 @@ pub(crate) fn exec(cx: &mut Context, call: &Call) -> Result<Outcome, Errno> {
 fn replace_program(cx: &mut Context, pid: Tid, signalled: bool) -> Result<(), Errno> {
     let executable = std::fs::metadata(format!("/proc/{pid}/exe")).ok().map(|file| (file.dev(), file.ino()));
     let is_harness = cx.harness.get_or_insert(executable.unwrap_or_default()) == &executable.unwrap_or_default();
-    let (old, process) = (cx.thread(pid)?.id, cx.process_mut(pid)?);
+    let old = cx.thread(pid)?.id;
+    let process = cx.process_mut(pid)?;
     process.aliases.clear();
     (process.patches, process.is_harness) = (Rc::default(), is_harness);
     // An ignored signal stays ignored.

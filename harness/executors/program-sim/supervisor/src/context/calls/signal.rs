@@ -7,7 +7,8 @@ use crate::{Call, Context, Errno, Interrupt, Outcome, Pid, Wait, procfs};
 
 /// Handles a call whose argument at `position` is a signal, and whose previous argument names the receiver.
 pub(super) fn send(cx: &mut Context, call: &Call, position: usize) -> Result<Outcome, Errno> {
-    let (receiver, signal) = (call.args[position - 1] as Pid, call.args[position] as i32);
+    let receiver = call.args[position - 1] as Pid;
+    let signal = call.args[position] as i32;
     if !(1..=64).contains(&signal) {
         return Ok(Outcome::Native);
     }

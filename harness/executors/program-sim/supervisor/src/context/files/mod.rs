@@ -76,7 +76,8 @@ impl Context {
         kind: Kind,
         is_nonblocking: bool,
     ) -> Result<FileId, Errno> {
-        let (process, file) = (self.kernel.thread(call.thread).process, self.kernel.create_file(kind, is_nonblocking)?);
+        let process = self.kernel.thread(call.thread).process;
+        let file = self.kernel.create_file(kind, is_nonblocking)?;
         self.files.forget(file);
         self.kernel.install(process, fd, Some(file)).map(|()| file)
     }
@@ -167,7 +168,8 @@ impl Context {
     /// [remove](Self::remove_socket) the closed ones.
     pub fn take_changed_sockets(&mut self) -> Vec<FileId> {
         self.close_files();
-        let (mut sockets, mut seen) = (std::mem::take(&mut self.files.changed_sockets), BTreeSet::new());
+        let mut sockets = std::mem::take(&mut self.files.changed_sockets);
+        let mut seen = BTreeSet::new();
         sockets.reverse();
         sockets.retain(|file| seen.insert(*file));
         sockets

@@ -69,9 +69,11 @@ impl RealFiles {
 
     /// Enters a descriptor that the caller's table lacks, given its duplicate.
     pub(crate) fn adopt(&mut self, kernel: &mut Kernel, call: &Call, fd: i32, real: OwnedFd) -> Result<FileId, Errno> {
-        let (identity, process) = (sys::identity(&real)?, kernel.thread(call.thread).process);
+        let identity = sys::identity(&real)?;
+        let process = kernel.thread(call.thread).process;
         if matches!(identity.kind, libc::S_IFREG | libc::S_IFDIR) {
-            let (inode, is_directory) = (identity.inode(), identity.kind == libc::S_IFDIR);
+            let inode = identity.inode();
+            let is_directory = identity.kind == libc::S_IFDIR;
             let syncs_writes = !is_directory && fcntl(&real, FcntlArg::F_GETFL)? & libc::O_DSYNC != 0;
             let stored = Stored { inode, is_directory, syncs_writes, is_named: false, is_log: false };
             return kernel.adopt_stored(call, fd, stored);
@@ -130,7 +132,8 @@ impl RealFiles {
         ends.sort_by_key(|(flags, ..)| flags & libc::O_ACCMODE);
         let mode = |flags: &i32| flags & (libc::O_ACCMODE | libc::O_DIRECT | libc::O_ASYNC);
         let [(read_flags, reader, source), (write_flags, writer, _)] = &ends[..] else { return Ok(()) };
-        let (capacity, unread) = (pipe_capacity(source)?, sys::unread(source)?);
+        let capacity = pipe_capacity(source)?;
+        let unread = sys::unread(source)?;
         let is_plain = (mode(read_flags), mode(write_flags)) == (libc::O_RDONLY, libc::O_WRONLY);
         if !is_plain || unread >= capacity as usize || [reader, writer].iter().any(|end| kernel.file(**end).is_closed())
         {
