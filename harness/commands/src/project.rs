@@ -162,8 +162,7 @@ fn is_program(word: &str) -> bool {
     let is_executable = |path: &Path| path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0);
     let path = Path::new(word);
     if !path.exists() {
-        let directories = std::env::var_os("PATH").unwrap_or_default();
-        return std::env::split_paths(&directories).any(|directory| is_executable(&directory.join(word)));
+        return which::which_global(word).is_ok();
     }
     // Some file systems make every file executable.
     let mut start = [0; 4];

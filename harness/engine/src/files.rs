@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
+use duress_core::text::to_utf8;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -20,8 +21,13 @@ use crate::Failure;
 /// The maximum size of an input file, in bytes.
 const MAX_FILE: u64 = 1 << 20;
 
-/// Reads a scenario, script or repro file of at most 1 MiB.
+/// Reads a scenario, script or repro file of at most 1 MiB, as [UTF-8](to_utf8).
 pub fn read(file: &Path) -> Result<Vec<u8>, Failure> {
+    Ok(to_utf8(&read_bytes(file)?))
+}
+
+/// Reads a file of at most 1 MiB as it is. A server's configuration needs this: servers do not skip a byte order mark.
+pub fn read_bytes(file: &Path) -> Result<Vec<u8>, Failure> {
     let failed = |e: &dyn std::fmt::Display| Failure::Usage(format!("cannot read {}: {e}", file.display()));
     let mut opened = File::open(file).map_err(|e| failed(&e))?.take(MAX_FILE + 1);
     // System calls take virtual time, so their number must not depend on the length of a simulated run's scenario.

@@ -102,7 +102,7 @@ impl Translation<'_> {
         if let Some(file) = nodes_file {
             let refuse = |problem| Failure::Usage(format!("--nodes-file {}: {problem}", file.display()));
             let text = String::from_utf8(files::read(file)?).map_err(|_| refuse("the file is not UTF-8 text"))?;
-            let lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim);
+            let lines = text.split(['\n', '\r']).map(str::trim);
             names.extend(lines.filter(|line| !line.is_empty()).map(String::from));
             if names.is_empty() {
                 return Err(refuse("the file lists no nodes"));
@@ -269,9 +269,7 @@ fn command(bin: &str, args: &[String]) -> Result<Vec<String>, Failure> {
     };
     let is_executable =
         |path: &Path| path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0);
-    let on_path = || {
-        std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).any(|dir| is_executable(&dir.join(bin)))
-    };
+    let on_path = || which::which_global(bin).is_ok();
     let (program, is_interpreter) = match Path::new(bin) {
         file if is_executable(file) => (absolute(bin)?, false),
         file if file.is_file() => {

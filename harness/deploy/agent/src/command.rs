@@ -1,18 +1,11 @@
 //! Finds and runs external commands, such as `docker`, `ssh` and `nft`.
 
 use std::io::Write;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 /// Whether a program exists on the PATH or at the given path.
 pub fn is_installed(program: &str) -> bool {
-    find_on_path(program).is_some()
-}
-
-/// Resolves a program against the PATH.
-pub(crate) fn find_on_path(program: &str) -> Option<PathBuf> {
-    let paths = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&paths).map(|folder| folder.join(program)).find(|path| path.is_file())
+    which::which(program).is_ok()
 }
 
 /// Runs a command and returns its standard output, or its standard error if it fails.

@@ -16,8 +16,6 @@ use object::LittleEndian;
 use object::elf::{FileHeader64, ProgramHeader64};
 use object::read::elf::{FileHeader as _, ProgramHeader as _};
 
-use crate::command::find_on_path;
-
 /// The program's file name in a bundle.
 pub const PROGRAM: &str = "duress";
 /// The dynamic loader's file name in a bundle.
@@ -68,7 +66,7 @@ impl ExecutableBundle {
         let hint = format!("build it with `cargo xtask dist {kind}`, or rename the binary of that release archive");
         let sibling =
             std::env::current_exe().ok().map(|current| current.with_file_name(&name)).filter(|path| path.is_file());
-        let Some(path) = sibling.or_else(|| find_on_path(&name)) else {
+        let Some(path) = sibling.or_else(|| which::which(&name).ok()) else {
             return Err(format!(
                 "the host is {kind}, and {name} is neither next to this executable nor on the PATH; {hint}"
             ));

@@ -11,6 +11,7 @@ use std::process::Command;
 use duress_agent::command::{env_setting, is_installed};
 use duress_agent::executable::{PROGRAM, THIS_PROGRAM};
 use duress_agent::{AgentLauncher, HOST_NETWORK_FLAG, LaunchRequest, packet_filter_error, packet_filter_unsupported};
+use duress_core::text::as_utf8;
 use duress_deploy_api::{FaultFamily, HostSpec, Network, Placement, UnsupportedFamily};
 use duress_local::CONTROLLER_VARIABLE;
 
@@ -48,11 +49,14 @@ fn configured_destinations(placement: &Placement) -> Result<Vec<String>, String>
     if let Some(file) = list.strip_prefix('@') {
         // Read the file only once: it may be a pipe, or change while nodes are placed.
         static TEXT: std::sync::OnceLock<Result<String, String>> = std::sync::OnceLock::new();
-        let read =
-            || std::fs::read_to_string(file).map_err(|e| format!("cannot read {file} (from {HOSTS_VARIABLE}): {e}"));
+        let read = || {
+            std::fs::File::open(file)
+                .and_then(|file| std::io::read_to_string(as_utf8(file)))
+                .map_err(|e| format!("cannot read {file} (from {HOSTS_VARIABLE}): {e}"))
+        };
         list = TEXT.get_or_init(read).clone()?;
     }
-    let lines = list.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split('#').next());
+    let lines = list.lines().filter_map(|line| line.split('#').next());
     Ok(lines.flat_map(|line| line.split(',')).flat_map(str::split_whitespace).map(str::to_owned).collect())
 }
 

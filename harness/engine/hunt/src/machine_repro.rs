@@ -322,9 +322,7 @@ const CHECKSUM: &str = "  checksum: ";
 /// A checksum of the other lines that aren't comments.
 fn checksum(text: &str) -> u64 {
     let mut digest = duress_machine_sim::Digest::default();
-    for line in
-        text.trim_start_matches('\u{feff}').lines().filter(|line| !line.starts_with('#') && !line.starts_with(CHECKSUM))
-    {
+    for line in text.lines().filter(|line| !line.starts_with('#') && !line.starts_with(CHECKSUM)) {
         digest.write(line.trim_end().as_bytes());
     }
     digest.finish()

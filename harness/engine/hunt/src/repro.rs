@@ -8,7 +8,7 @@ mod flow;
 use std::fmt;
 
 use duress_core::migration::repro::{self as migration, Upgraded};
-use duress_core::text::shorten;
+use duress_core::text::{shorten, to_utf8};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
@@ -95,8 +95,8 @@ impl Repro {
     /// # Errors
     /// If the repro is too large, malformed or of a later format.
     pub fn open(bytes: &[u8]) -> Result<Option<Repro>, String> {
-        let lossy = String::from_utf8_lossy(bytes);
-        let text = lossy.trim_start_matches('\u{feff}');
+        let bytes = &to_utf8(bytes);
+        let text = &*String::from_utf8_lossy(bytes);
         let is_current = text.lines().any(|line| line.starts_with("finding:") || line.starts_with(RECORDING));
         if !is_current && !migration::is_old(text) {
             return Ok(None);

@@ -34,6 +34,6 @@ impl Environment {
     pub(super) fn program(&self, name: &str) -> Option<PathBuf> {
         let listed = self.0.get("PATH").into_iter().flat_map(std::env::split_paths);
         let directories = listed.chain(SERVER_DIRECTORIES.map(PathBuf::from));
-        directories.map(|directory| directory.join(name)).find(|path| path.is_file())
+        which::which_in(name, std::env::join_paths(directories).ok(), ".").ok()
     }
 }

@@ -36,16 +36,16 @@ pub(super) fn name(scenario: &Scenario, request: &HuntRequest) -> String {
 /// The run that a line names. `None` for a comment, and for anything else that does not start with a seed.
 fn parse(line: &[u8]) -> Option<Origin> {
     let line = String::from_utf8_lossy(line);
-    let mut words = line.trim_start_matches('\u{feff}').split_whitespace();
+    let mut words = line.split_whitespace();
     let seed = words.next()?.parse().ok()?;
     Some(if words.next_back() == Some(AS_WRITTEN) { Origin::Written(seed) } else { Origin::Seed(seed) })
 }
 
-/// The lines of a file, in whatever encoding it has. A missing file has none.
+/// The lines of a file, which need not be valid UTF-8. A missing file has none.
 fn lines(file: &Path) -> Result<Vec<Vec<u8>>, Failure> {
     let bytes = store::read(file)?.unwrap_or_default();
     if bytes.contains(&0) {
-        return Err(Failure::Usage(format!("{}: the file is binary or UTF-16; save it as UTF-8", file.display())));
+        return Err(Failure::Usage(format!("{}: the file is binary", file.display())));
     }
     let separator = if bytes.contains(&b'\n') { b'\n' } else { b'\r' };
     let bytes = bytes.strip_suffix(&[separator]).unwrap_or(&bytes);
@@ -68,7 +68,7 @@ impl SeedStore {
             let text = String::from_utf8_lossy(line);
             match parse(line) {
                 Some(origin) => store.known.push(origin),
-                None if text.trim_start_matches('\u{feff}').trim().chars().next().is_none_or(|first| first == '#') => {}
+                None if text.trim().chars().next().is_none_or(|first| first == '#') => {}
                 None => engine.warn(&format!(
                     "warning: {}, line {number}: skipped, because it has no seed",
                     store.file.display()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use duress_core::migration;
+use duress_core::text::to_utf8;
 use duress_hunt::{Finding, Totals};
 use duress_scenario::Scenario;
 use duress_secrets::{StoredScenario, stored};
@@ -112,7 +113,7 @@ pub(super) fn read(file: &Path) -> Result<Option<Vec<u8>>, Failure> {
         Ok(found) if !found.is_file() || found.len() > MAX_BYTES => {
             Err(std::io::Error::other(format!("not a regular file of at most {} MiB", MAX_BYTES >> 20)))
         }
-        _ => std::fs::read(file).map(Some),
+        _ => std::fs::read(file).map(|bytes| Some(to_utf8(&bytes))),
     };
     read().map_err(|error| Failure::Usage(format!("cannot read {}: {error}", file.display())))
 }

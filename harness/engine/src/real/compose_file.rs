@@ -103,8 +103,7 @@ pub fn is_compose_project(path: &Path) -> Result<bool, Failure> {
         return Ok(false);
     }
     let text = String::from_utf8_lossy(&files::read(path)?).into_owned();
-    let text = text.trim_start_matches('\u{feff}');
-    let document = duress_yaml::from_str::<Value>(text);
+    let document = duress_yaml::from_str::<Value>(&text);
     Ok(is_project(|key| match &document {
         Ok(document) => document.get(key).is_some(),
         // The reader of the right format should report the error.

@@ -9,12 +9,10 @@ use crate::record;
 /// The number of leading bytes to inspect.
 const WINDOW: usize = 64 << 10;
 
-const BOM: &[u8] = b"\xef\xbb\xbf";
-
 /// Detects the format from the first bytes. Always returns a format, so parsing may still fail.
 pub fn detect(bytes: &[u8]) -> Format {
     let window = &bytes[..bytes.len().min(WINDOW)];
-    let mut rest = window.strip_prefix(BOM).unwrap_or(window);
+    let mut rest = window;
     loop {
         rest = rest.trim_ascii_start();
         match rest.first() {

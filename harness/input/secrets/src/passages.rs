@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use duress_core::text::to_utf8;
 use serde_yaml::Value;
 
 use crate::detect::{self, Syntax};
@@ -32,8 +33,10 @@ impl Passages {
     /// `None` for a repro, whose secrets are only copies.
     pub(crate) fn of_yaml_file(path: &Path) -> Option<Passages> {
         path.metadata().ok().filter(|file| file.is_file() && file.len() <= MAX_YAML_BYTES)?;
-        let text = std::fs::read_to_string(path).ok().filter(|text| !duress_core::migration::repro::is_old(text))?;
-        let document: Value = duress_yaml::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+        let text = String::from_utf8(to_utf8(&std::fs::read(path).ok()?))
+            .ok()
+            .filter(|text| !duress_core::migration::repro::is_old(text))?;
+        let document: Value = duress_yaml::from_str(&text).ok()?;
         if document.get("recording").is_some() {
             return None;
         }

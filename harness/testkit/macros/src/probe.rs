@@ -139,9 +139,7 @@ fn can_trace() -> bool {
 }
 
 fn is_installed(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut directories = std::env::split_paths(&path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
-    directories.any(|directory| directory.join(program).is_file())
+    which::which(program).or_else(|_| which::which_in(program, Some("/usr/sbin:/sbin"), "/")).is_ok()
 }
 
 fn is_readable(pattern: &str) -> bool {

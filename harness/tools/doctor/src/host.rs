@@ -164,9 +164,5 @@ fn tshark() -> Result<String, Diagnosis> {
 
 /// Finds an executable in `PATH`.
 fn find_program(name: &str) -> Option<PathBuf> {
-    use std::os::unix::fs::PermissionsExt;
-    let is_executable = |path: &PathBuf| {
-        fs::metadata(path).is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o111 != 0)
-    };
-    std::env::split_paths(&std::env::var_os("PATH")?).map(|directory| directory.join(name)).find(is_executable)
+    which::which(name).ok()
 }

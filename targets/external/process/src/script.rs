@@ -30,11 +30,6 @@ fn interpreter(command: &Command) -> Option<String> {
 }
 
 fn locate(command: &Command) -> Option<PathBuf> {
-    let program = command.get_program();
-    let directories = if program.as_encoded_bytes().contains(&b'/') {
-        vec![command.get_current_dir().unwrap_or(".".as_ref()).to_owned()]
-    } else {
-        std::env::split_paths(&std::env::var_os("PATH")?).collect()
-    };
-    directories.into_iter().map(|directory| directory.join(program)).find(|path| path.is_file())
+    let directory = command.get_current_dir().unwrap_or(".".as_ref());
+    which::which_in(command.get_program(), std::env::var_os("PATH"), directory).ok()
 }

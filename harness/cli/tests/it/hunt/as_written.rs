@@ -106,7 +106,7 @@ fn a_seed_store_keeps_the_lines_that_it_does_not_understand() {
         String::from_utf8_lossy(&after)
     );
 
-    std::fs::write(&file, b"\xff\xfe1\0\n\0").unwrap();
+    std::fs::write(&file, b"1\0\n\0").unwrap();
     workspace.json(&format!("hunt stale.yaml --runs 200 {QUICK}"), 255);
 }
 

@@ -173,7 +173,7 @@ fn write_diff(file: &Path, patch: Option<&Patch>, inputs: &[Input]) -> Result<()
 }
 
 fn input(path: &Path, args: &FileArgs, is_first: bool) -> Result<Input, Failure> {
-    let contents = if path.is_dir() { Vec::new() } else { files::read(path)? };
+    let contents = if path.is_dir() { Vec::new() } else { files::read_bytes(path)? };
     // `--product` names the servers' product, and their Sentinels' files may follow, or the other way round.
     let is_partner = |found: &Product| !is_first && matches!(found, Product::Redis | Product::Sentinel);
     let product =

@@ -133,8 +133,8 @@ impl<'a> CaseFormat<'a> {
     /// Returns `None` for a case of another fault model.
     pub(crate) fn read_line(&self, line: &str) -> Result<Option<Arc<Recipe>>, String> {
         let read = || {
-            let mut json = serde_json::from_str(line.trim_start_matches('\u{feff}'))
-                .map_err(|e| e.to_string().replace(" at line 1 column ", " at column "))?;
+            let mut json =
+                serde_json::from_str(line).map_err(|e| e.to_string().replace(" at line 1 column ", " at column "))?;
             migration::corpus::upgrade(&mut json);
             let line: Line = serde_json::from_value(json).map_err(|e| e.to_string())?;
             let fault_model = match line.format {

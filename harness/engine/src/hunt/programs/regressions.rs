@@ -197,7 +197,7 @@ impl ReproStore {
 fn read(file: &Path) -> Result<Vec<StoredRepro>, Failure> {
     let bytes = store::read(file)?.unwrap_or_default();
     let mut repros = Vec::new();
-    for (line, number) in String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').lines().zip(1..) {
+    for (line, number) in String::from_utf8_lossy(&bytes).lines().zip(1..) {
         if line.trim().is_empty() {
             continue;
         }

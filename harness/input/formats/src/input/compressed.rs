@@ -4,11 +4,12 @@ use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::rc::Rc;
 
+use duress_core::text::as_utf8;
 use flate2::bufread::MultiGzDecoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-use super::{utf16, xz};
+use super::xz;
 use crate::transcode::{binary, dbcop_json, jepsen_store};
 
 /// Output up to this many bytes is accepted at any compression ratio.
@@ -50,25 +51,21 @@ fn recognize(magic: &[u8]) -> Option<Compression> {
 ///
 /// A Jepsen binary store is transcoded to EDN, up to `limit` bytes.
 pub(super) fn open<'r>(from: impl Read + 'r, limit: u64) -> io::Result<Box<dyn Read + 'r>> {
-    let (head, bytes) = peek(decompress(Box::new(from)), dbcop_json::HEAD);
-    let magic = &head[..head.len().min(binary::MAGIC)];
+    let (head, bytes) = peek(decompress(Box::new(from)), binary::MAGIC);
+    let magic = &head[..];
     if let Some(message) = unsupported_file_type(&magic[..magic.len().min(4)]) {
         return Err(io::Error::other(message));
     }
     let text = if magic.starts_with(b"JEPS") {
         jepsen_store::text(bytes, limit)?
-    } else if let Some(order) = utf16::recognize(magic) {
-        let (head, text) = peek(Box::new(utf16::Decoder::new(bytes, order)), dbcop_json::HEAD);
+    } else if let Some(binary) = binary::recognize(magic) {
+        binary::text(bytes, binary, limit)?
+    } else {
+        let (head, text) = peek(Box::new(as_utf8(bytes)), dbcop_json::HEAD);
         if !dbcop_json::is_json(&head) {
             return Ok(text);
         }
         dbcop_json::text(text, limit)?
-    } else if let Some(binary) = binary::recognize(magic) {
-        binary::text(bytes, binary, limit)?
-    } else if dbcop_json::is_json(&head) {
-        dbcop_json::text(bytes, limit)?
-    } else {
-        return Ok(bytes);
     };
     Ok(Box::new(Cursor::new(text)))
 }

@@ -3,7 +3,6 @@
 mod compressed;
 pub(crate) mod directory;
 pub(crate) mod source;
-mod utf16;
 mod xz;
 
 use std::io::Read;

@@ -48,10 +48,6 @@ impl<R: Read> Source<R> {
             limit,
         };
         source.refill()?;
-        if source.window.starts_with('\u{feff}') {
-            // Not counted as a column.
-            source.window.drain(..'\u{feff}'.len_utf8());
-        }
         Ok(source)
     }
 

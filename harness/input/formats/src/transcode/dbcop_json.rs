@@ -52,11 +52,10 @@ impl Event {
 /// Whether a text begins like one of dbcop's JSON files.
 pub(crate) fn is_json(head: &[u8]) -> bool {
     let dense: String = String::from_utf8_lossy(head).split_whitespace().collect();
-    let dense = dense.trim_start_matches('\u{feff}');
     if let Some(params) = dense.strip_prefix("{\"params\":{") {
         return params.contains("\"n_node\":");
     }
-    let sessions = dense.strip_prefix("{\"data\":").unwrap_or(dense);
+    let sessions = dense.strip_prefix("{\"data\":").unwrap_or(&dense);
     // The first sessions may be empty.
     let first = sessions.trim_start_matches(['[', ']', ',']);
     sessions.starts_with("[[") && ["{\"events\":", "{\"committed\":"].iter().any(|start| first.starts_with(start))
@@ -69,10 +68,9 @@ pub(crate) fn text(from: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     if bytes.len() as u64 > limit {
         return Err(io::Error::other(format!("the history is longer than {limit} bytes")));
     }
-    let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    let sessions = match json.trim_ascii_start().first() {
-        Some(b'[') => serde_json::from_slice(json),
-        _ => serde_json::from_slice(json).map(|history: History| history.data),
+    let sessions = match bytes.trim_ascii_start().first() {
+        Some(b'[') => serde_json::from_slice(&bytes),
+        _ => serde_json::from_slice(&bytes).map(|history: History| history.data),
     };
     let sessions: Vec<Vec<Transaction>> =
         sessions.map_err(|error| io::Error::other(format!("invalid dbcop JSON: {error}")))?;

@@ -189,7 +189,7 @@ fn spreadsheet_exports_are_read() {
         plain.replace("call,return", "Start Time (ms),completed_at").into_bytes(),
         utf16(u16::to_le_bytes, "\u{feff}"),
         utf16(u16::to_be_bytes, "\u{feff}"),
-        utf16(u16::to_le_bytes, ""),
+        format!("\u{feff}{plain}").into_bytes(),
     ] {
         let history = parse(&text);
         assert_eq!(normalize(&history), normalize(&parse(plain)), "{}", String::from_utf8_lossy(&text));

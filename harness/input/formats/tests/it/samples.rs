@@ -192,7 +192,7 @@ fn distinct_values_stay_distinct_as_text() {
 #[test]
 fn formats_are_detected() {
     for (text, format) in [
-        ("\u{feff} ; x\n [{:type :ok}]", Format::Edn),
+        (" ; x\n [{:type :ok}]", Format::Edn),
         ("#jepsen.history.Op{:process 1}", Format::Edn),
         ("{\"time\":0,\"type\":\"header\",", Format::JsonLines),
         ("{\"time\":0,\"type\":\"invoke\",", Format::Json),
