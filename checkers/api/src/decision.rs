@@ -3,6 +3,7 @@
 use std::mem::take;
 
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use crate::anomaly::AnomalyRecord;
 use crate::evidence::{CausalLink, Evidence, Violation};
@@ -80,7 +81,9 @@ pub fn decide(obligations: &[Obligation], reports: Vec<Report>) -> Decision {
         caveats: Vec::new(),
         is_out_of_time: false,
     };
-    reports.into_iter().chain([silence]).fold(empty, Decision::with)
+    let decision = reports.into_iter().chain([silence]).fold(empty, Decision::with);
+    debug!(verdict = %decision.results.verdict, violations = decision.violations.len(), unmet = decision.unmet.len(), "decided a run");
+    decision
 }
 
 impl Decision {
@@ -92,6 +95,8 @@ impl Decision {
             report.verdict = Verdict::Invalid;
             report = report.with_signature(signature);
         }
+        // Summaries and reasons quote the target, whose secrets are not known here.
+        debug!(checker = %report.checker, verdict = %report.verdict, class = ?report.class, limit = ?report.limit, "a checker has reported");
         let mut reports = self.results.reports;
         self.violations.extend(report.to_violation(reports.len()));
         self.links.extend(take(&mut report.violation).links);
@@ -102,6 +107,7 @@ impl Decision {
         }
         for one in shortfalls {
             if self.unmet.iter().all(|known| known.obligation != one.obligation) {
+                debug!(obligation = one.name, class = ?one.class, "an obligation is unmet");
                 self.unmet.push(one);
             }
         }

@@ -23,14 +23,25 @@ pub fn observed_value(operation: &Operation) -> &Value {
     }
 }
 
+/// The result of a successful operation does not show that the operation took effect.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub enum AmbiguousResult {
+    /// The result of an add.
+    #[error("the result {0} is ambiguous: it may be a count, or mean that nothing was added")]
+    Add(Value),
+    /// The function and the result of a lock operation.
+    #[error("a successful {0} returned {1}, which does not indicate whether the lock is held")]
+    Lock(Function, Value),
+}
+
 /// Requires the result of an add to be a plain acknowledgement. A returned count would need checking too.
 #[inline]
-pub fn validate_add_result(operation: &Operation) -> Result<(), String> {
+pub fn validate_add_result(operation: &Operation) -> Result<(), AmbiguousResult> {
     let result = operation.result.as_ref().unwrap_or(&Value::Nil);
     match result {
         Value::Nil | Value::Bool(true) | Value::Text(_) | Value::Keyword(_) => Ok(()),
         result if *result == operation.op.value => Ok(()),
-        result => Err(format!("the result {result} is ambiguous: it may be a count, or mean that nothing was added")),
+        result => Err(AmbiguousResult::Add(result.clone())),
     }
 }
 
@@ -61,7 +72,7 @@ pub fn token(result: &Value) -> Option<i64> {
 
 /// Requires the result of a successful lock operation to be an acknowledgement: nil, the echoed argument, a success
 /// word or a token.
-pub fn validate_lock_result(operation: &Operation) -> Result<(), String> {
+pub fn validate_lock_result(operation: &Operation) -> Result<(), AmbiguousResult> {
     let result = operation.result.as_ref().unwrap_or(&Value::Nil);
     let argument = &operation.op.value;
     let done = match result {
@@ -72,11 +83,5 @@ pub fn validate_lock_result(operation: &Operation) -> Result<(), String> {
         Value::Int(0) => false,
         _ => token(result).is_some(),
     };
-    match done {
-        true => Ok(()),
-        false => Err(format!(
-            "a successful {} returned {result}, which does not indicate whether the lock is held",
-            operation.op.f
-        )),
-    }
+    if done { Ok(()) } else { Err(AmbiguousResult::Lock(operation.op.f.clone(), result.clone())) }
 }

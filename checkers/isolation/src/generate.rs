@@ -113,18 +113,31 @@ pub struct Generated {
     pub planted: Option<(u32, Level)>,
 }
 
-/// Generates a history deterministically. Fails on unsupported options.
-pub fn generate(seed: Seed, options: &Options) -> Result<Generated, String> {
+/// The generator does not support the options.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum GenerateError {
+    /// The isolation level is not among these.
+    #[error("the generator supports these isolation levels: {}", .0.join(", "))]
+    Level(Vec<&'static str>),
+    /// The anomaly is not among these.
+    #[error("the anomalies are {}", .0.join(", "))]
+    Anomaly(Vec<&'static str>),
+    /// The history would be too long.
+    #[error("cannot generate more than one billion micro-operations")]
+    TooLong,
+}
+
+/// Generates a history deterministically.
+pub fn generate(seed: Seed, options: &Options) -> Result<Generated, GenerateError> {
     if !LEVELS.contains(&options.level) {
-        let names: Vec<&str> = LEVELS.iter().map(|level| level.name()).collect();
-        return Err(format!("the generator supports these isolation levels: {}", names.join(", ")));
+        return Err(GenerateError::Level(LEVELS.iter().map(|level| level.name()).collect()));
     }
     let planted = match &options.anomaly {
         None => None,
         Some(name) => Some(find(name, options.kind)?),
     };
     if u64::from(options.transactions) * u64::from(options.steps) > u64::from(u32::MAX / 4) {
-        return Err("cannot generate more than one billion micro-operations".into());
+        return Err(GenerateError::TooLong);
     }
     let slots = options.keys.max(1);
     let mut sum = 0.0;
@@ -149,7 +162,7 @@ pub fn generate(seed: Seed, options: &Options) -> Result<Generated, String> {
         database.active.push(key);
     }
     let planted = database.run(planted);
-    let mut history = database.builder.finish().map_err(|reused| format!("{reused:?}"))?;
+    let mut history = database.builder.finish().expect("the generator writes each value once");
     if options.kind == TransactionKind::Register {
         history.elements = Vec::new();
     }
@@ -162,11 +175,10 @@ pub fn anomalies(kind: TransactionKind) -> impl Iterator<Item = &'static Planted
 }
 
 /// The anomaly of a name, if histories of a kind can show it.
-fn find(name: &str, kind: TransactionKind) -> Result<&'static Planted, String> {
-    anomalies(kind).find(|planted| planted.name == name).ok_or_else(|| {
-        let names: Vec<&str> = anomalies(kind).map(|planted| planted.name).collect();
-        format!("the anomalies are {}", names.join(", "))
-    })
+fn find(name: &str, kind: TransactionKind) -> Result<&'static Planted, GenerateError> {
+    anomalies(kind)
+        .find(|planted| planted.name == name)
+        .ok_or_else(|| GenerateError::Anomaly(anomalies(kind).map(|planted| planted.name).collect()))
 }
 
 impl SimulatedDatabase<'_> {

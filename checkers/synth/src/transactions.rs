@@ -34,7 +34,7 @@ pub(crate) fn imported(kind: TransactionKind, seed: Seed, request: &HistoryReque
         anomaly: request.anomaly.clone(),
         ..Options::default()
     };
-    let made = generate::generate(seed, &options)?;
+    let made = generate::generate(seed, &options).map_err(|error| error.to_string())?;
     let operations = operations(&made.history);
     let ends = operations.iter().filter(|operation| operation.completed.is_some()).count();
     let label = match (made.planted, options.level) {

@@ -102,7 +102,7 @@ fn signed(text: &str) -> Result<i64, String> {
         Some(rest) => (-1, rest),
         None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
-    let duration = duration::read(rest)?;
+    let duration = duration::read(rest).map_err(|error| error.to_string())?;
     let nanos = i64::try_from(duration.as_nanos()).map_err(|_| "the offset must be at most 30 years")?;
     Ok(sign * nanos)
 }
@@ -120,7 +120,7 @@ fn rate(text: &str) -> Result<f64, String> {
 
 fn strobe(text: &str) -> Result<(i64, Duration), String> {
     let (by, every) = text.split_once('/').ok_or("expected OFFSET/INTERVAL, such as 200ms/10ms")?;
-    Ok((signed(by)?, duration::read(every)?))
+    Ok((signed(by)?, duration::read(every).map_err(|error| error.to_string())?))
 }
 
 impl ClockArgs {

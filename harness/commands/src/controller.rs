@@ -47,7 +47,10 @@ pub(crate) struct ControllerArgs {
 pub(crate) fn run_controller(args: &ControllerArgs) -> Result<ExitCode, Failure> {
     let backend =
         engine().backend(&args.backend).ok_or_else(|| Failure::Usage(format!("unknown backend {:?}", args.backend)))?;
+    // The simulator's supervisor runs inside `prepare`. It must not write to the log of the controller that it supervises.
+    let supervisor_log = log_filter::stderr_subscriber().map(SubscriberInitExt::set_default);
     backend.prepare().map_err(|e| Failure::Infrastructure(e.to_string()))?;
+    drop(supervisor_log);
     let directory = RunDir::open(&args.run)
         .map_err(|e| Failure::infrastructure(&format!("cannot open {}", args.run.display()), e))?;
     log_to(&directory, !args.quiet)?;

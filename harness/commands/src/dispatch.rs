@@ -49,6 +49,19 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], 
     if cli.command.prints_prose() || matches!(cli.command, Command::Up(_) | Command::Suite(_)) {
         log_filter::warn_about_mistakes();
     }
+    let decides = matches!(
+        cli.command,
+        Command::Run(_)
+            | Command::Hunt(_)
+            | Command::Replay(_)
+            | Command::Check(_)
+            | Command::Suite(_)
+            | Command::Validate(_)
+    );
+    if decides && let Some(subscriber) = log_filter::stderr_subscriber() {
+        // A program that embeds the commands may have its own subscriber.
+        _ = tracing::subscriber::set_global_default(subscriber);
+    }
     let result = match &cli.command {
         Command::Run(args) => run::run(args),
         Command::Hunt(args) => args.shard.deferred(hunt::hunt(args)),

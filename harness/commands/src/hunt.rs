@@ -165,7 +165,6 @@ impl HuntArgs {
 
 pub(crate) fn hunt(args: &HuntArgs) -> Result<ExitCode, Failure> {
     crate::report_files::begin(&args.reports, None, &args.project.inputs(&args.scenario_args))?;
-    crate::log_filter::print_search_log();
     let scenario_args = &args.scenario_args;
     let as_json = scenario_args.json;
     let mut scenario = args.project.scenario(scenario_args, args.duration.as_deref(), args.backend.as_deref())?;

@@ -72,12 +72,16 @@ pub(crate) fn client(args: &InternalArgs) -> Result<ExitCode, Failure> {
 
 /// Runs the node monitor of an external program.
 pub(crate) fn monitor_node(args: &InternalArgs) -> Result<ExitCode, Failure> {
-    with_program_adapter(args, |adapter, config, control| adapter.run_monitor(config, control))
+    with_program_adapter(args, |adapter, config, control| {
+        adapter.run_monitor(config, control).map_err(|error| error.to_string())
+    })
 }
 
 /// Executes one step of an external target on a node's host.
 pub(crate) fn run_step(args: &InternalArgs) -> Result<ExitCode, Failure> {
-    with_program_adapter(args, |adapter, config, control| adapter.run_step(config, control))
+    with_program_adapter(args, |adapter, config, control| {
+        adapter.run_step(config, control).map_err(|error| error.to_string())
+    })
 }
 
 /// Replaces this process with the command of the host's image.
@@ -89,7 +93,9 @@ pub(crate) fn contained(args: &InternalArgs) -> Result<ExitCode, Failure> {
 
 /// Runs one host's clients for a target of external programs.
 pub(crate) fn clients(args: &InternalArgs) -> Result<ExitCode, Failure> {
-    with_program_adapter(args, |adapter, config, control| adapter.run_clients(config, control))
+    with_program_adapter(args, |adapter, config, control| {
+        adapter.run_clients(config, control).map_err(|error| error.to_string())
+    })
 }
 
 fn with_program_adapter(

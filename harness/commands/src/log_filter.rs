@@ -1,14 +1,12 @@
-//! `DURESS_LOG`, which selects the lines of the controller's log, and of a hunt's.
+//! `DURESS_LOG`, which selects the lines of the controller's log, and prints the decisions of other processes.
 
 use std::env;
 
-use tracing::Metadata;
+use tracing::{Metadata, Subscriber};
 use tracing_subscriber::filter::{LevelFilter, Targets, filter_fn};
 use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 
 const VARIABLE: &str = "DURESS_LOG";
-const SEARCH_MODULES: [&str; 3] = ["duress_hunt", "duress_engine::hunt", "duress_engine::real::prepared"];
 
 /// The requested filter, or `info` if there is none that can be parsed.
 pub(crate) fn current() -> Targets {
@@ -20,15 +18,13 @@ pub(crate) fn current() -> Targets {
     Targets::new().with_default(LevelFilter::INFO)
 }
 
-/// Prints the requested lines about a search's choices on standard error.
-pub(crate) fn print_search_log() {
-    if env::var_os(VARIABLE).is_none() {
-        return;
-    }
-    let is_of_search = |line: &Metadata<'_>| SEARCH_MODULES.iter().any(|module| line.target().starts_with(module));
+/// Prints the requested lines of Duress's own crates on standard error. `None` if no lines are requested.
+pub(crate) fn stderr_subscriber() -> Option<impl Subscriber + Send + Sync> {
+    env::var_os(VARIABLE)?;
+    // Libraries log requests, which may hold credentials.
+    let is_own = |line: &Metadata<'_>| line.target().starts_with("duress");
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_ansi(false).without_time();
-    // A program that embeds the commands may have its own subscriber.
-    _ = tracing_subscriber::registry().with(lines).with(filter_fn(is_of_search)).with(current()).try_init();
+    Some(tracing_subscriber::registry().with(lines).with(filter_fn(is_own)).with(current()))
 }
 
 /// The log cannot affect a verdict, so a mistake in its filter is not an error.

@@ -224,25 +224,27 @@ pub(crate) fn is_deletion(op: &Op) -> bool {
 }
 
 /// Refuses a manual operation that the target does not serve, or whose result could not be checked.
-pub fn validate_manual_op(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), String> {
+pub fn validate_manual_op(engine: &Engine, scenario: &Scenario, op: &Op) -> Result<(), Failure> {
     let function = op.f.name();
     let facts = scenario.target.facts();
     if scenario.workload.is_combined() && !op.is_probe() {
-        return Err("manual operations cannot be checked together with several workloads; use `load start`".into());
+        return Err(Failure::usage(
+            "manual operations cannot be checked together with several workloads; use `load start`",
+        ));
     }
     if is_deletion(op) && !facts.serves("delete") {
-        return Err(format!(
+        return Err(Failure::Usage(format!(
             "this {} target cannot delete keys; that requires a bundled key-value target, or an HTTP, Redis or SQL \
              client with a `delete` operation under `target.client`",
             scenario.target.kind()
-        ));
+        )));
     }
     if !facts.open && !facts.serves(function) {
-        return Err(format!(
+        return Err(Failure::Usage(format!(
             "{} does not serve `{function}`; supported operations: {}",
             scenario.target.kind(),
             facts.functions.join(", ")
-        ));
+        )));
     }
     let takes = |(one, names): &(ConfiguredWorkload, Vec<&str>)| {
         MANUAL_WORKLOADS.contains(&one.workload.name()) && names.contains(&function)
@@ -250,11 +252,11 @@ pub fn validate_manual_op(engine: &Engine, scenario: &Scenario, op: &Op) -> Resu
     if op.is_probe() || manual_workloads(engine, scenario).iter().any(takes) {
         return Ok(());
     }
-    Err(format!(
+    Err(Failure::Usage(format!(
         "this cluster runs the {} workload, whose checkers would misread manual register operations; run the \
          workload with `load start`, or start a cluster with `up --workload register`",
         scenario.workload.kind()
-    ))
+    )))
 }
 
 /// The checkers of a long-running cluster: those of each of its [`manual_workloads`] whose functions are used.

@@ -21,6 +21,11 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// A usage error with the message of `error`.
+    pub fn usage(error: impl std::fmt::Display) -> Failure {
+        Failure::Usage(error.to_string())
+    }
+
     /// The exit code of this error.
     pub fn code(&self) -> ExitCode {
         ExitCode::from(self.number())

@@ -206,7 +206,7 @@ fn search(
     let mut search = match Search::new(&patterns.add, &patterns.ignore, &run.faults, time) {
         Ok(search) => search,
         Err(error) => {
-            let evidence = Evidence::new(Obligation::Logs, Some(error)).with_class(Class::Infrastructure);
+            let evidence = Evidence::new(Obligation::Logs, Some(error.to_string())).with_class(Class::Infrastructure);
             return Some(Report::silent(log_patterns::NAME).with(evidence));
         }
     };

@@ -20,15 +20,20 @@ impl<T> Versioned<T> {
     }
 }
 
+/// A file has a later format.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unsupported format {0}; this version of Duress reads format {FORMAT}, so upgrade it")]
+pub struct LaterFormat(serde_json::Value);
+
 /// Refuses a file of a later format, whatever else it contains. Other defects are left to the file's reader.
-pub fn require_known(json: &[u8]) -> Result<(), String> {
+pub fn require_known(json: &[u8]) -> Result<(), LaterFormat> {
     #[derive(Deserialize)]
     struct Header {
         format: serde_json::Value,
     }
     match serde_json::from_slice(json) {
         Ok(Header { format }) if !format.as_u64().is_some_and(|format| (1..=FORMAT).contains(&format)) => {
-            Err(format!("unsupported format {format}; this version of Duress reads format {FORMAT}, so upgrade it"))
+            Err(LaterFormat(format))
         }
         _ => Ok(()),
     }

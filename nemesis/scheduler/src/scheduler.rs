@@ -17,6 +17,7 @@ use duress_fault::{
     TriggerWatcher, Unresolvable,
 };
 use smol_str::SmolStr;
+use tracing::debug;
 
 use crate::{
     ClusterSnapshot, FaultCommand, FaultFindings, FaultTimer, MIN_TARGET_WAIT, QuorumSplit, RETRY_INTERVAL, RunConfig,
@@ -244,6 +245,13 @@ impl FaultScheduler {
             return None;
         }
         let at = since.max(self.quiet_until.unwrap_or_default()).saturating_add(nanos(timed.at));
+        debug!(
+            number = timed.number,
+            at,
+            kind = timed.fault.kind().name(),
+            has_trigger = timed.when.is_some(),
+            "scheduled a fault"
+        );
         *state = ScheduleState::Due { at, until: at.saturating_add(nanos(timed.duration.max(MIN_TARGET_WAIT))) };
         // After the main phase, only record that the trigger fired.
         (self.phase != Phase::Ended)
@@ -280,6 +288,7 @@ impl FaultScheduler {
         let Some((index, until)) = self.pending(number) else { return Vec::new() };
         assert!(self.fault(number).is_none(), "fault {number} is both pending and active");
         if let Some(at) = self.postponed_until(index, now) {
+            debug!(number, now, until = at, "postponed a fault");
             return vec![FaultCommand::Wait { at, timer: FaultTimer::Inject { number } }];
         }
         let hosts = self.nodes.iter().chain(&self.clients);
@@ -314,11 +323,13 @@ impl FaultScheduler {
                 let duration = Some(nanos(timed.duration));
                 // A plan overlaps faults on purpose, and promises no particular hosts.
                 let skipped = if is_planned { Vec::new() } else { self.skipped_members(timed, &view, &resolved) };
+                debug!(number, now, kind = resolved.kind, hosts = ?resolved.hosts, down = ?view.down, leeway = ?timed.leeway, "chose the targets of a fault");
                 self.planned[index].state = ScheduleState::Applied;
                 vec![self.apply(number, resolved, duration, skipped)]
             }
             // A primary or a lock holder may appear shortly.
             Err(why) if waits_for_heal || (why.is_transient() && now < until) => {
+                debug!(number, now, %why, "a fault has no target yet");
                 // Time spent in the queue does not count against the wait for a target.
                 if let (Unresolvable::Busy(_), ScheduleState::Due { until, .. }) =
                     (&why, &mut self.planned[index].state)
@@ -365,6 +376,7 @@ impl FaultScheduler {
         *state = ScheduleState::Abandoned;
         let fault = timed.number;
         let kind = timed.fault.kind().name();
+        debug!(number = fault, now, kind, "abandoned a fault");
         let description = format!("{kind}: not injected: {why}");
         let mut commands = Vec::new();
         for (stage, transition) in [(Stage::Start, FaultTransition::Starts), (Stage::End, FaultTransition::Ends)] {
@@ -433,6 +445,7 @@ impl FaultScheduler {
             (Stage::End, _) | (Stage::Start, []) => (findings.is_verified(), summary),
             (Stage::Start, before) => (false, format!("before injection: {}; {summary}", before.join(", "))),
         };
+        debug!(number, now, ?stage, verified, "measured a fault");
         let mut evidence =
             Evidence { fault: number, stage, proven: verified, what: description, measured: findings.metrics };
         if stage == Stage::Start && !active.skipped.is_empty() {
@@ -509,7 +522,7 @@ impl FaultScheduler {
         self.schedule_injection(index, began);
     }
 
-    /// Adds a fault that is injected now and healed after `lasts`.
+    /// Adds a fault that is injected now and healed after `duration`.
     pub fn add(&mut self, number: u64, fault: Fault, duration: Duration, now: u64) -> Vec<FaultCommand> {
         assert!(self.index(number).is_none(), "fault {number} is already scheduled");
         let timed = TimedFault::new(number, Duration::ZERO, duration, fault);

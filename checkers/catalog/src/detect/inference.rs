@@ -18,9 +18,17 @@ pub struct ModelInference {
     pub write_only: bool,
 }
 
+/// No model fits the operations of a history.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot infer a model for operations such as {}; choose one with --model: {}", functions.join(", "), models.join(", "))]
+pub struct NoModel {
+    functions: Vec<String>,
+    models: Vec<String>,
+}
+
 impl ModelInference {
-    /// Infers the models. If none fits, the error lists the available ones.
-    pub fn infer(history: &Imported) -> Result<ModelInference, String> {
+    /// Infers the models.
+    pub fn infer(history: &Imported) -> Result<ModelInference, NoModel> {
         if history.operations.is_empty() {
             return Ok(ModelInference { models: Vec::new(), reason: String::new(), write_only: false });
         }
@@ -38,13 +46,8 @@ impl ModelInference {
         let (kinds, reason) = features.candidates();
         let models: Vec<_> = kinds.iter().filter_map(|kind| kind.iter().find_map(|name| models::named(name))).collect();
         if models.is_empty() {
-            let functions: Vec<&str> = features.functions.iter().copied().take(10).collect();
-            let names: Vec<&str> = models::all().iter().map(|model| model.name()).collect();
-            return Err(format!(
-                "cannot infer a model for operations such as {}; choose one with --model: {}",
-                functions.join(", "),
-                names.join(", ")
-            ));
+            let functions = features.functions.iter().take(10).map(|name| name.to_string()).collect();
+            return Err(NoModel { functions, models: models::all().iter().map(|model| model.name().into()).collect() });
         }
         Ok(ModelInference { models, reason: reason.to_string(), write_only: false })
     }

@@ -8,4 +8,4 @@ mod inference;
 
 pub use capabilities::{checks_levels, has_option};
 pub use declared::declare_model;
-pub use inference::ModelInference;
+pub use inference::{ModelInference, NoModel};

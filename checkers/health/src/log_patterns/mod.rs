@@ -48,6 +48,14 @@ pub struct Log<'a, R> {
     pub contents: io::Result<R>,
 }
 
+/// A pattern is not a regular expression.
+#[derive(Debug, thiserror::Error)]
+#[error("`{pattern}`: {source}")]
+pub struct PatternError {
+    pattern: String,
+    source: regex_lite::Error,
+}
+
 /// A search through all logs of a run. It takes time linear in their size, and constant memory.
 #[derive(Debug)]
 pub struct Search<'a> {
@@ -67,9 +75,17 @@ impl<'a> Search<'a> {
     ///
     /// # Errors
     /// If a pattern is not a regular expression.
-    pub fn new(add: &[String], ignore: &[String], faults: &'a [FaultSpan], time: Duration) -> Result<Self, String> {
-        let compile = |patterns: &[String]| -> Result<Vec<Regex>, String> {
-            patterns.iter().map(|text| Regex::new(text).map_err(|error| format!("`{text}`: {error}"))).collect()
+    pub fn new(
+        add: &[String],
+        ignore: &[String],
+        faults: &'a [FaultSpan],
+        time: Duration,
+    ) -> Result<Self, PatternError> {
+        let compile = |patterns: &[String]| -> Result<Vec<Regex>, PatternError> {
+            patterns
+                .iter()
+                .map(|text| Regex::new(text).map_err(|source| PatternError { pattern: text.clone(), source }))
+                .collect()
         };
         let added = compile(add)?;
         let ignored = compile(ignore)?;

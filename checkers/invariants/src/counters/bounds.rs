@@ -122,7 +122,7 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
             if operation.outcome == Outcome::Fail {
                 continue;
             }
-            validate_add_result(operation).map_err(|reason| UnsupportedInput::new(operation, reason))?;
+            validate_add_result(operation).map_err(|reason| UnsupportedInput::new(operation, reason.to_string()))?;
             adds += 1;
             additions.add(operation, amount);
         }

@@ -179,7 +179,8 @@ fn check(history: &Run<'_>, settings: &Settings) -> Result<Findings, Unsupported
                 other => return Err(UnsupportedInput::new(operation, format!("{other} is not an integer"))),
             };
             if operation.outcome == Outcome::Ok {
-                validate_add_result(operation).map_err(|reason| UnsupportedInput::new(operation, reason))?;
+                validate_add_result(operation)
+                    .map_err(|reason| UnsupportedInput::new(operation, reason.to_string()))?;
             }
             match operation.outcome {
                 Outcome::Ok => sum += amount,

@@ -90,7 +90,8 @@ pub(super) fn holdings(
         let acquires =
             acquires(operation).ok_or_else(|| UnsupportedInput::function(operation, "acquire and release"))?;
         if operation.outcome == Outcome::Ok {
-            operation::validate_lock_result(operation).map_err(|reason| UnsupportedInput::new(operation, reason))?;
+            operation::validate_lock_result(operation)
+                .map_err(|reason| UnsupportedInput::new(operation, reason.to_string()))?;
         }
         match (acquires, operation.outcome) {
             (_, Outcome::Fail) => {}

@@ -156,7 +156,7 @@ impl Object for Counters {
         };
         let done = matches!(known, KnownEffect::Happened(_)).then_some(CounterRet::Done);
         if done.is_some() {
-            validate_add_result(operation)?;
+            validate_add_result(operation).map_err(|error| error.to_string())?;
         }
         calls.push(DecodedCall::new(CounterOp::Add(amount), done));
         Ok(())

@@ -103,7 +103,7 @@ impl Object for Locks {
         let Some(acquires) = acquires(&operation.op.f) else { return unsupported(operation, "acquire and release") };
         let grants_token = acquires && self.0 == Discipline::Fenced;
         if matches!(known, KnownEffect::Happened(_)) && !grants_token {
-            validate_lock_result(operation)?;
+            validate_lock_result(operation).map_err(|error| error.to_string())?;
         }
         let (op, ret) = match (acquires, known) {
             (true, KnownEffect::Happened(result)) if grants_token => {

@@ -34,6 +34,18 @@ fn a_hunt_logs_its_choices_on_request() {
 }
 
 #[test]
+fn the_debug_log_explains_faults_and_verdicts() {
+    let here = Workspace::new();
+    let mut run = here.command("run --target paxos --duration 5s --seed 1 --faults kill --backend sim");
+    let output = run.env("DURESS_LOG", "debug").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let log = lossy_text(&output.stderr);
+    for line in ["chose the targets of a fault", "a checker has reported", "decided a run verdict=valid"] {
+        assert!(log.contains(line), "{line}: {log}");
+    }
+}
+
+#[test]
 fn a_mistake_in_the_log_filter_gets_a_warning() {
     for (filter, warns) in
         [("debug", false), ("info,duress_network=debug", false), ("dbug", true), ("duress=loud", true)]

@@ -110,7 +110,7 @@ fn ci_reports_point_at_the_line_in_the_included_file() {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let read = |name| std::fs::read_to_string(directory.path().join(name)).unwrap();
     assert!(
-        read("j.xml").contains(r#"<testsuites name="duress" tests="3" failures="1" errors="0""#),
+        read("j.xml").contains(r#"<testsuites name="duress" tests="3" skipped="0" failures="1" errors="0""#),
         "{}",
         read("j.xml")
     );

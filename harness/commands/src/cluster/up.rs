@@ -79,7 +79,7 @@ pub(crate) struct DaemonArgs {
 pub(crate) fn up(args: &UpArgs) -> Result<ExitCode, Failure> {
     let mut scenario = options::scenario(&args.scenario_args, None)?;
     daemon::make_interactive(&mut scenario);
-    let name = args.name.clone().map_or_else(|| registry::name(&scenario.name).map_err(Failure::Usage), Ok)?;
+    let name = args.name.clone().map_or_else(|| registry::name(&scenario.name).map_err(Failure::usage), Ok)?;
     let output = json::UpOutput { name: name.to_string() };
     if let Some(existing) = RegisteredCluster::named(&name)? {
         if existing.is_up() && existing.scenario != scenario.name {

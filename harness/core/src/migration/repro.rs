@@ -33,18 +33,41 @@ pub fn is_old(text: &str) -> bool {
     text.starts_with(ENVELOPE) || text.lines().any(|line| line.starts_with("violates:"))
 }
 
+/// An old repro cannot be upgraded.
+#[derive(Debug, thiserror::Error)]
+pub enum UpgradeError {
+    /// The first line is not JSON.
+    #[error("line 1: {0}")]
+    Envelope(serde_json::Error),
+    /// No release wrote an envelope of this format.
+    #[error("line 1: unsupported envelope format {0}")]
+    EnvelopeFormat(u64),
+    /// The envelope does not name the violation.
+    #[error("line 1: the envelope has no `checker`")]
+    NoChecker,
+    /// The record in the line with this number is not JSON.
+    #[error("line {0}: the record is damaged: {1}")]
+    Record(usize, serde_json::Error),
+    /// No release wrote a repro of state machines of this format.
+    #[error("unsupported repro format {0}")]
+    Format(Value),
+    /// A required field is absent.
+    #[error("missing field `{0}`")]
+    Missing(&'static str),
+}
+
 /// The data in the comments of a repro of processes. `None` for a repro of state machines.
-pub fn of_processes(text: &str) -> Result<Option<Upgraded>, String> {
+pub fn of_processes(text: &str) -> Result<Option<Upgraded>, UpgradeError> {
     let Some(envelope) = text.lines().next().and_then(|line| line.strip_prefix(ENVELOPE)) else { return Ok(None) };
-    let envelope: Value = serde_json::from_str(envelope).map_err(|error| format!("line 1: {error}"))?;
+    let envelope: Value = serde_json::from_str(envelope).map_err(UpgradeError::Envelope)?;
     if let Some(format) = envelope["format"].as_u64().filter(|format| *format > LAST_FORMAT) {
-        return Err(format!("line 1: unsupported envelope format {format}"));
+        return Err(UpgradeError::EnvelopeFormat(format));
     }
     if envelope["kind"] == "case" {
         return Ok(None);
     }
     if !envelope["checker"].is_string() {
-        return Err("line 1: the envelope has no `checker`".into());
+        return Err(UpgradeError::NoChecker);
     }
     let mut finding = json!({"property": envelope["checker"]});
     let mut recording = json!({"version": envelope["version"], "run": envelope["run"]});
@@ -59,7 +82,7 @@ pub fn of_processes(text: &str) -> Result<Option<Upgraded>, String> {
             ("signature", Ok(signature)) => finding["signature"] = signature,
             ("reproduction" | "images" | "simulation", Ok(value)) => recording[name] = value,
             // Without this record, a check of a fix would need fewer runs.
-            ("reproduction", Err(error)) => return Err(format!("line {number}: the record is damaged: {error}")),
+            ("reproduction", Err(error)) => return Err(UpgradeError::Record(number, error)),
             // A damaged fingerprint still selects the simulator, and matches no run.
             ("simulation", Err(_)) => recording[name] = json!({}),
             _ => {}
@@ -69,11 +92,11 @@ pub fn of_processes(text: &str) -> Result<Option<Upgraded>, String> {
 }
 
 /// The parts of a repro of state machines, apart from its [scenario](SCENARIO). A YAML tag is a key that starts with `!`.
-pub fn of_machines(mut file: Value) -> Result<Upgraded, String> {
-    let mut field = |name: &str| take(&mut file, name).ok_or_else(|| format!("missing field `{name}`"));
+pub fn of_machines(mut file: Value) -> Result<Upgraded, UpgradeError> {
+    let mut field = |name| take(&mut file, name).ok_or(UpgradeError::Missing(name));
     let format = field("format")?;
     if format != LAST_FORMAT {
-        return Err(format!("unsupported repro format {format}"));
+        return Err(UpgradeError::Format(format));
     }
     field(SCENARIO)?;
     let finding = json!({"property": field("violates")?, "summary": field("summary")?});
@@ -82,7 +105,7 @@ pub fn of_machines(mut file: Value) -> Result<Upgraded, String> {
         remove_tags(entry);
         upgrade_timed_fault(entry);
     }
-    let faults = take(&mut file, "schedule").ok_or("missing field `schedule`")?;
+    let faults = take(&mut file, "schedule").ok_or(UpgradeError::Missing("schedule"))?;
     if let Some(limits) = file.pointer_mut("/operations/limits")
         && let Some(by_slot) = limits.as_object()
     {

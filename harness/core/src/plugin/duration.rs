@@ -62,15 +62,14 @@ fn part(number: &str, unit: &str) -> Option<u64> {
     Some(value(whole)?.saturating_mul(*scale).saturating_add(fraction as u64))
 }
 
+/// A text is not a duration. Holds its printable start.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not a duration; expected a value such as 30s, 500ms or 2m")]
+pub struct DurationError(String);
+
 /// Parses a duration from the command line.
-///
-/// # Errors
-/// If the text is not a duration. The message shows the syntax.
-pub fn read(text: &str) -> Result<Duration, String> {
-    parse(text.trim()).ok_or_else(|| {
-        let shown: String = text.chars().filter(|c| !c.is_control()).take(40).collect();
-        format!("`{shown}` is not a duration; expected a value such as 30s, 500ms or 2m")
-    })
+pub fn read(text: &str) -> Result<Duration, DurationError> {
+    parse(text.trim()).ok_or_else(|| DurationError(text.chars().filter(|c| !c.is_control()).take(40).collect()))
 }
 
 /// Writes a duration the way scenarios do (`30s`, `2500ms`), to the microsecond.
@@ -146,7 +145,7 @@ mod tests {
         ] {
             assert_eq!(parse(text), wanted, "{text}");
         }
-        assert!(read("30").unwrap_err().contains("such as 30s"));
+        assert!(read("30").unwrap_err().to_string().contains("such as 30s"));
     }
 
     #[test]

@@ -22,6 +22,7 @@ use duress_core::text::shorten;
 use duress_local::{CONTROLLER_VARIABLE, ProcessIdentity, ProcessLiveness};
 use parking_lot::Mutex;
 
+use crate::LaunchError;
 use crate::launcher::{AgentLauncher, LaunchRequest};
 use crate::protocol::stream::FAILED;
 
@@ -197,7 +198,7 @@ fn serve(mut stream: UnixStream, directory: &Path, stopping: &AtomicBool, launch
         Ok(child) => child,
         Err(reason) => {
             // The requester may have disconnected.
-            let _ = writeln!(stream, "{FAILED}{}", reason.replace('\n', " "));
+            let _ = writeln!(stream, "{FAILED}{}", reason.to_string().replace('\n', " "));
             return;
         }
     };
@@ -213,14 +214,14 @@ fn serve(mut stream: UnixStream, directory: &Path, stopping: &AtomicBool, launch
 }
 
 /// Reads the request line, without consuming any byte after it.
-fn read_request(stream: &mut UnixStream) -> Result<LaunchRequest, String> {
+fn read_request(stream: &mut UnixStream) -> Result<LaunchRequest, LaunchError> {
     const MAX_REQUEST_BYTES: usize = 1 << 20;
     let mut line = Vec::new();
     let mut byte = [0];
     while line.len() < MAX_REQUEST_BYTES {
         stream.read_exact(&mut byte).map_err(|e| e.to_string())?;
         if byte[0] == b'\n' {
-            return serde_json::from_slice(&line).map_err(|e| e.to_string());
+            return Ok(serde_json::from_slice(&line).map_err(|e| e.to_string())?);
         }
         line.push(byte[0]);
     }
@@ -233,7 +234,7 @@ fn start(
     stream: &UnixStream,
     directory: &Path,
     launchers: &Launchers,
-) -> Result<(Child, Duration), String> {
+) -> Result<(Child, Duration), LaunchError> {
     let launcher = launchers.lock().get(request.backend.as_str()).copied();
     let launcher = launcher.ok_or_else(|| format!("unknown backend {:?}", request.backend))?;
     let mut command = launcher.command(request)?;

@@ -6,9 +6,10 @@
 
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
+use std::io;
 use std::mem::offset_of;
 use std::os::fd::AsRawFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -23,6 +24,26 @@ const LOADER: &str = "ld.so";
 /// The path of the running executable.
 pub const THIS_PROGRAM: &str = "/proc/self/exe";
 
+/// The executable for a host cannot be bundled.
+#[derive(Debug, thiserror::Error)]
+pub enum BundleError {
+    #[error("cannot read the duress executable: {0}")]
+    ReadOwn(io::Error),
+    #[error(
+        "the host is {architecture}, and {PROGRAM}-{architecture} is neither next to this executable nor on the PATH; {}",
+        build_hint(architecture)
+    )]
+    NoBuild { architecture: String },
+    #[error("cannot read {}: {source}", path.display())]
+    Read { path: PathBuf, source: io::Error },
+    #[error("{} is not statically linked; {}", path.display(), build_hint(architecture))]
+    NotStatic { path: PathBuf, architecture: String },
+}
+
+fn build_hint(architecture: &str) -> String {
+    format!("build it with `cargo xtask dist {architecture}`, or rename the binary of that release archive")
+}
+
 /// A program and the files that it needs to run from a single directory.
 #[derive(Clone)]
 pub struct ExecutableBundle {
@@ -35,20 +56,21 @@ impl ExecutableBundle {
     ///
     /// # Errors
     /// If it or one of its libraries cannot be read.
-    pub fn current() -> Result<ExecutableBundle, String> {
-        let failed = |e: std::io::Error| format!("cannot read the duress executable: {e}");
-        let program = stripped().map_or_else(|| fs::read(THIS_PROGRAM), Ok).map_err(failed)?;
+    pub fn current() -> Result<ExecutableBundle, BundleError> {
+        let program = stripped().map_or_else(|| fs::read(THIS_PROGRAM), Ok).map_err(BundleError::ReadOwn)?;
         let Some((_, loader)) = interpreter(&program) else {
             // Statically linked.
             return Ok(ExecutableBundle { files: vec![(PROGRAM.into(), program)] });
         };
-        let mut files = vec![(PROGRAM.into(), program), (LOADER.into(), fs::read(&loader).map_err(failed)?)];
+        let mut files =
+            vec![(PROGRAM.into(), program), (LOADER.into(), fs::read(&loader).map_err(BundleError::ReadOwn)?)];
         // Have the loader list the shared libraries, as `ldd` does.
-        let listing = Command::new(THIS_PROGRAM).env("LD_TRACE_LOADED_OBJECTS", "1").output().map_err(failed)?;
+        let listing =
+            Command::new(THIS_PROGRAM).env("LD_TRACE_LOADED_OBJECTS", "1").output().map_err(BundleError::ReadOwn)?;
         for line in String::from_utf8_lossy(&listing.stdout).lines() {
             let Some((name, rest)) = line.trim().split_once(" => ") else { continue };
             let path = rest.split(" (").next().unwrap_or_default();
-            files.push((name.to_owned(), fs::read(path).map_err(failed)?));
+            files.push((name.to_owned(), fs::read(path).map_err(BundleError::ReadOwn)?));
         }
         Ok(ExecutableBundle { files })
     }
@@ -58,23 +80,20 @@ impl ExecutableBundle {
     ///
     /// # Errors
     /// If there is no such build. The message explains how to get one.
-    pub fn for_architecture(kind: &str) -> Result<ExecutableBundle, String> {
+    pub fn for_architecture(kind: &str) -> Result<ExecutableBundle, BundleError> {
         if kind == std::env::consts::ARCH {
             return ExecutableBundle::current();
         }
         let name = format!("{PROGRAM}-{kind}");
-        let hint = format!("build it with `cargo xtask dist {kind}`, or rename the binary of that release archive");
         let sibling =
             std::env::current_exe().ok().map(|current| current.with_file_name(&name)).filter(|path| path.is_file());
         let Some(path) = sibling.or_else(|| which::which(&name).ok()) else {
-            return Err(format!(
-                "the host is {kind}, and {name} is neither next to this executable nor on the PATH; {hint}"
-            ));
+            return Err(BundleError::NoBuild { architecture: kind.into() });
         };
-        let program = fs::read(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+        let program = fs::read(&path).map_err(|source| BundleError::Read { path: path.clone(), source })?;
         match interpreter(&program) {
             None => Ok(ExecutableBundle { files: vec![(PROGRAM.into(), program)] }),
-            Some(_) => Err(format!("{} is not statically linked; {hint}", path.display())),
+            Some(_) => Err(BundleError::NotStatic { path, architecture: kind.into() }),
         }
     }
 
@@ -109,7 +128,7 @@ impl ExecutableBundle {
     ///
     /// # Errors
     /// If a name cannot be stored in the archive.
-    pub fn archive(&self, directory: &str, empty: &[&str]) -> Result<Vec<u8>, String> {
+    pub fn archive(&self, directory: &str, empty: &[&str]) -> io::Result<Vec<u8>> {
         let directory = directory.trim_start_matches('/');
         let mut archive = tar::Builder::new(Vec::new());
         for name in empty {
@@ -117,16 +136,16 @@ impl ExecutableBundle {
             header.set_entry_type(tar::EntryType::Directory);
             header.set_mode(if *name == "tmp" { 0o1777 } else { 0o755 });
             header.set_size(0);
-            archive.append_data(&mut header, format!("{name}/"), std::io::empty()).map_err(|e| e.to_string())?;
+            archive.append_data(&mut header, format!("{name}/"), std::io::empty())?;
         }
         for (name, bytes) in &self.files {
             let mut header = tar::Header::new_gnu();
             header.set_size(bytes.len() as u64);
             header.set_mode(0o755);
             let path = Path::new(directory).join(name);
-            archive.append_data(&mut header, path, bytes.as_slice()).map_err(|e| e.to_string())?;
+            archive.append_data(&mut header, path, bytes.as_slice())?;
         }
-        archive.into_inner().map_err(|e| e.to_string())
+        archive.into_inner()
     }
 }
 

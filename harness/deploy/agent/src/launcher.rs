@@ -8,6 +8,9 @@ use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::{FaultFamily, HostSize, HostSpec, Network, Placement, UnsupportedFamily};
 use serde::{Deserialize, Serialize};
 
+/// Why a launcher failed. Each backend has its own causes.
+pub type LaunchError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Launches the agents of one remote backend.
 pub trait AgentLauncher: Sync {
     /// The backend's name, as given to `--backend`.
@@ -20,13 +23,13 @@ pub trait AgentLauncher: Sync {
     ///
     /// # Errors
     /// The missing prerequisite and its remedy.
-    fn check(&self, hosts: &[HostSpec], placement: &Placement) -> Result<(), String>;
+    fn check(&self, hosts: &[HostSpec], placement: &Placement) -> Result<(), LaunchError>;
 
     /// Pulls or builds the images of the nodes before the run, while no deadline applies.
     ///
     /// # Errors
     /// If an image is unavailable.
-    fn provide_images(&self, _: &[ContainerSpec]) -> Result<(), String> {
+    fn provide_images(&self, _: &[ContainerSpec]) -> Result<(), LaunchError> {
         Ok(())
     }
 
@@ -71,7 +74,7 @@ pub trait AgentLauncher: Sync {
     ///
     /// # Errors
     /// If the agent cannot be launched.
-    fn command(&self, request: &LaunchRequest) -> Result<Command, String>;
+    fn command(&self, request: &LaunchRequest) -> Result<Command, LaunchError>;
 }
 
 /// A request to launch an agent.

@@ -34,7 +34,7 @@ mod time;
 
 pub use backend::RemoteBackend;
 pub use deployment::host_network::packet_filter_unsupported;
-pub use launcher::{AgentLauncher, ContainerRequest, LaunchRequest};
+pub use launcher::{AgentLauncher, ContainerRequest, LaunchError, LaunchRequest};
 pub use server::host_network::filter::packet_filter_error;
 pub use server::kernel_clocks::{KERNEL_CLOCKS_PARAMETER, KernelClocks};
 pub use server::{AGENT_DIR_VARIABLE, HOST_NETWORK_FLAG, reattach, run_agent};

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use duress_agent::LaunchError;
 use duress_agent::command::{capture_output, env_setting, is_installed, run_with_input};
 use duress_agent::executable::{ExecutableBundle, PROGRAM};
 use duress_agent::{AgentLauncher, LaunchRequest};
@@ -44,12 +45,13 @@ impl AgentLauncher for Docker {
         "one Docker or Podman container per node"
     }
 
-    fn check(&self, _: &[HostSpec], _: &Placement) -> Result<(), String> {
+    fn check(&self, _: &[HostSpec], _: &Placement) -> Result<(), LaunchError> {
         let engine = engine();
         if !is_installed(&engine) && !engine.contains('/') {
             return Err(format!(
                 "{engine} is not on the PATH; install it, or set {ENGINE_VARIABLE} to another container engine"
-            ));
+            )
+            .into());
         }
         let version = capture_output(Command::new(&engine).args(["version", "--format", "{{.Server.Version}}"]));
         version.map_err(|reason| {
@@ -58,7 +60,7 @@ impl AgentLauncher for Docker {
         Ok(())
     }
 
-    fn provide_images(&self, containers: &[ContainerSpec]) -> Result<(), String> {
+    fn provide_images(&self, containers: &[ContainerSpec]) -> Result<(), LaunchError> {
         services::provide_images(&engine(), containers)
     }
 
@@ -76,12 +78,12 @@ impl AgentLauncher for Docker {
         placement.image.clone()
     }
 
-    fn command(&self, request: &LaunchRequest) -> Result<Command, String> {
+    fn command(&self, request: &LaunchRequest) -> Result<Command, LaunchError> {
         let engine = engine();
         let spec = container_of(request);
         let base = spec.as_ref().map(|spec| services::name_in_engine(&engine, &spec.image)).transpose()?;
         let image = image(&engine, base.as_deref())?;
-        let controller = ProcessIdentity::current().map_err(|e| e.to_string())?;
+        let controller = ProcessIdentity::current()?;
         let mut command = Command::new(&engine);
         command.arg(if request.container.is_some() { "create" } else { "run" });
         command.args(["--rm", "--interactive", "--network", "none", "--hostname", &request.host]);
@@ -132,7 +134,7 @@ fn container_of(request: &LaunchRequest) -> Option<ContainerSpec> {
 
 /// Returns the node image: this program added to `base`, or to an empty image. The engine caches it until either
 /// changes.
-fn image(engine: &str, base: Option<&str>) -> Result<String, String> {
+fn image(engine: &str, base: Option<&str>) -> Result<String, LaunchError> {
     static BUNDLE: Mutex<Option<(String, ExecutableBundle)>> = Mutex::new(None);
     // Build under the lock, so that other threads reuse the result.
     let mut cached = BUNDLE.lock();
@@ -165,24 +167,25 @@ fn image(engine: &str, base: Option<&str>) -> Result<String, String> {
 }
 
 /// Builds an image that adds this program to `base`.
-fn build(engine: &str, base: Option<&str>, tag: &str, program: &[u8]) -> Result<(), String> {
+fn build(engine: &str, base: Option<&str>, tag: &str, program: &[u8]) -> Result<(), LaunchError> {
     let dockerfile = format!("FROM {}\nADD program.tar /\n", base.unwrap_or("scratch"));
     let context = context(&dockerfile, program)?;
     let mut command = Command::new(engine);
     command.args(["build", "--quiet", "--network", "none", "--tag", tag, "-"]);
-    run_with_input(&mut command, &context).map(drop).map_err(|reason| format!("cannot build the image {tag}: {reason}"))
+    run_with_input(&mut command, &context).map_err(|reason| format!("cannot build the image {tag}: {reason}"))?;
+    Ok(())
 }
 
 /// The build context: a Dockerfile and the archive that it unpacks.
-fn context(dockerfile: &str, program: &[u8]) -> Result<Vec<u8>, String> {
+fn context(dockerfile: &str, program: &[u8]) -> Result<Vec<u8>, LaunchError> {
     let mut context = tar::Builder::new(Vec::new());
     for (name, bytes) in [("Dockerfile", dockerfile.as_bytes()), ("program.tar", program)] {
         let mut header = tar::Header::new_gnu();
         header.set_size(bytes.len() as u64);
         header.set_mode(0o644);
-        context.append_data(&mut header, name, bytes).map_err(|e| e.to_string())?;
+        context.append_data(&mut header, name, bytes)?;
     }
-    context.into_inner().map_err(|e| e.to_string())
+    Ok(context.into_inner()?)
 }
 
 /// A container whose controller is gone.
@@ -199,8 +202,9 @@ impl OrphanedContainer {
     ///
     /// # Errors
     /// The engine's error message.
-    pub fn remove(&self) -> Result<(), String> {
-        capture_output(Command::new(engine()).args(["rm", "--force", "--volumes", &self.container])).map(|_| ())
+    pub fn remove(&self) -> Result<(), LaunchError> {
+        capture_output(Command::new(engine()).args(["rm", "--force", "--volumes", &self.container]))?;
+        Ok(())
     }
 }
 

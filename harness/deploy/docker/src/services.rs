@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use duress_agent::ContainerRequest;
+use duress_agent::LaunchError;
 use duress_agent::command::capture_output;
 use duress_deploy_api::container::ContainerSpec;
 use duress_deploy_api::guest::paths::SHARED;
@@ -15,7 +16,7 @@ use parking_lot::Mutex;
 use crate::upload;
 
 /// Brings the images of `containers` into the engine's store.
-pub(crate) fn provide_images(engine: &str, containers: &[ContainerSpec]) -> Result<(), String> {
+pub(crate) fn provide_images(engine: &str, containers: &[ContainerSpec]) -> Result<(), LaunchError> {
     let mut provided = BTreeSet::new();
     // A service may use the image that another one builds.
     let (built, others): (Vec<_>, Vec<_>) = containers.iter().partition(|spec| spec.build.is_some());
@@ -29,8 +30,9 @@ pub(crate) fn provide_images(engine: &str, containers: &[ContainerSpec]) -> Resu
 }
 
 /// The engine's name for an image. One in a file is loaded, unless the engine has it.
-pub(crate) fn name_in_engine(engine: &str, image: &str) -> Result<String, String> {
-    duress_images::name_in_engine(engine, image).map_err(|reason| format!("cannot load the image {image}: {reason}"))
+pub(crate) fn name_in_engine(engine: &str, image: &str) -> Result<String, LaunchError> {
+    Ok(duress_images::name_in_engine(engine, image)
+        .map_err(|reason| format!("cannot load the image {image}: {reason}"))?)
 }
 
 /// The shared volume of one run.
@@ -49,7 +51,7 @@ pub(crate) fn create(
     request: &ContainerRequest,
     mut create: Command,
     rest: &[&str],
-) -> Result<Command, String> {
+) -> Result<Command, LaunchError> {
     static VOLUMES: Mutex<BTreeMap<i64, SharedVolume>> = Mutex::new(BTreeMap::new());
     let mut volumes = VOLUMES.lock();
     let volume = volumes.entry(request.run).or_default();
@@ -66,7 +68,7 @@ pub(crate) fn create(
         if let Err(error) = upload::host_directory(engine, &destination, number, source, &request.directory) {
             // `--rm` applies only to a container that has started. `duress cleanup` finds it if this fails too.
             let _ = capture_output(Command::new(engine).args(["rm", "--volumes", &container]));
-            return Err(format!("cannot copy {} into the container: {error}", source.display()));
+            return Err(format!("cannot copy {} into the container: {error}", source.display()).into());
         }
     }
     volume.owner.get_or_insert_with(|| container.clone());

@@ -83,7 +83,7 @@ impl Backend for LocalBackend {
             // These families need nothing beyond the prerequisites of every run.
             FaultFamily::Links | FaultFamily::Frames | FaultFamily::Processes | FaultFamily::Clocks => None,
             FaultFamily::Disks => {
-                let reason = preflight().fuse().err()?;
+                let reason = preflight().fuse_problem()?;
                 Some(UnsupportedFamily { family, needs: "FUSE file systems".into(), why: reason })
             }
         }

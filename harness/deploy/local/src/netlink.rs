@@ -1,24 +1,29 @@
 //! The few rtnetlink requests the local backend makes, encoded and acknowledged synchronously.
 //!
 //! Requests are collected in a [`NetlinkBatch`] and sent together: one system call sets up a whole host.
-//! The formats are those of rtnetlink(7); numbers are in host byte order.
 
 use std::io::IoSlice;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 
+use netlink_packet_core::{
+    Emitable, ErrorBuffer, NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkBuffer,
+    NetlinkMessage,
+};
+use netlink_packet_route::RouteNetlinkMessage::{DelAddress, NewAddress, NewLink, NewNeighbour, NewRoute};
+use netlink_packet_route::address::{AddressAttribute, AddressMessage};
+use netlink_packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage};
+use netlink_packet_route::neighbour::{NeighbourAddress, NeighbourAttribute, NeighbourMessage, NeighbourState};
+use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteScope, RouteType};
+use netlink_packet_route::{AddressFamily as Family, RouteNetlinkMessage};
 use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, recv, sendmsg, socket};
 
 use crate::{DeployError, advice};
 
-/// Length of `struct nlmsghdr`.
-const HEADER: usize = 16;
 /// Kernel replies queue up on the socket, which holds a few hundred: send at most this many at once.
 const CHUNK: usize = 64;
 
-// linux/veth.h; libc doesn't have it.
-const VETH_INFO_PEER: u16 = 1;
 /// The first index of our interfaces. Indices are fixed so that later requests in a batch can refer to them, and high
 /// enough to avoid the fallback tunnels that some kernels create in every namespace.
 pub(crate) const FIRST_INDEX: u32 = 100;
@@ -60,75 +65,73 @@ impl NetlinkBatch {
 
     /// Brings an interface up.
     pub(crate) fn link_up(&mut self, index: u32) {
-        let mut body = link_header(index);
-        set_up(&mut body);
-        self.push(format!("bring up interface {index}"), libc::RTM_NEWLINK, 0, body);
+        let mut link = LinkMessage::default();
+        link.header.index = index;
+        set_up(&mut link);
+        self.push(format!("bring up interface {index}"), NewLink(link), 0);
     }
 
     /// Creates a veth pair with `end` up. The peer must be brought up later: the kernel creates it first, and refuses
     /// to bring up a veth without a peer.
     pub(crate) fn add_veth(&mut self, end: &VethEnd<'_>, peer: &VethEnd<'_>) {
-        let mut body = veth_end(end);
-        set_up(&mut body);
-        nest(&mut body, libc::IFLA_LINKINFO, |info| {
-            attribute(info, libc::IFLA_INFO_KIND, b"veth");
-            nest(info, libc::IFLA_INFO_DATA, |data| {
-                nest(data, VETH_INFO_PEER, |nested| nested.extend(veth_end(peer)));
-            });
-        });
-        let create = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-        self.push(format!("create the veth pair {} – {}", end.name, peer.name), libc::RTM_NEWLINK, create, body);
+        let mut link = veth_end(end);
+        set_up(&mut link);
+        let data = InfoData::Veth(vec![InfoVeth::Peer(veth_end(peer))]);
+        link.attributes.push(LinkAttribute::LinkInfo(vec![LinkInfo::Kind(InfoKind::Veth), LinkInfo::Data(data)]));
+        let operation = format!("create the veth pair {} – {}", end.name, peer.name);
+        self.push(operation, NewLink(link), NLM_F_CREATE | NLM_F_EXCL);
     }
 
     /// Gives the interface an address.
     pub(crate) fn add_address(&mut self, index: u32, address: Ipv4Addr, prefix: u8) {
-        let create = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-        let body = interface_address(index, address, prefix);
-        self.push(format!("add the address {address} to interface {index}"), libc::RTM_NEWADDR, create, body);
+        let request = NewAddress(interface_address(index, address, prefix));
+        self.push(format!("add the address {address} to interface {index}"), request, NLM_F_CREATE | NLM_F_EXCL);
     }
 
     /// Routes multicast and 255.255.255.255 through the interface. A default route would also make every other address
     /// time out instead of failing at once.
     pub(crate) fn add_group_routes(&mut self, index: u32) {
         for (destination, prefix) in duress_network::GROUP_ROUTES {
-            // struct rtmsg: family, lengths of both prefixes, type of service, table, origin, scope, type, flags.
-            let mut body = vec![libc::AF_INET as u8, prefix, 0, 0, libc::RT_TABLE_MAIN, libc::RTPROT_KERNEL];
-            body.extend([libc::RT_SCOPE_LINK, libc::RTN_UNICAST, 0, 0, 0, 0]);
-            attribute(&mut body, libc::RTA_DST, &destination.octets());
-            attribute(&mut body, libc::RTA_OIF, &index.to_ne_bytes());
-            let create = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
-            self.push(format!("route {destination}/{prefix} to interface {index}"), libc::RTM_NEWROUTE, create, body);
+            let mut route = RouteMessage::default();
+            route.header.address_family = Family::Inet;
+            route.header.destination_prefix_length = prefix;
+            route.header.table = libc::RT_TABLE_MAIN;
+            route.header.protocol = RouteProtocol::Kernel;
+            route.header.scope = RouteScope::Link;
+            route.header.kind = RouteType::Unicast;
+            route.attributes =
+                vec![RouteAttribute::Destination(RouteAddress::Inet(destination)), RouteAttribute::Oif(index)];
+            let operation = format!("route {destination}/{prefix} to interface {index}");
+            self.push(operation, NewRoute(route), NLM_F_CREATE | NLM_F_REPLACE);
         }
     }
 
     /// Removes an address. Removing the last one also flushes the interface's routes and ARP entries.
     pub(crate) fn remove_address(&mut self, index: u32, address: Ipv4Addr, prefix: u8) {
-        let body = interface_address(index, address, prefix);
-        self.push(format!("remove the address {address} from interface {index}"), libc::RTM_DELADDR, 0, body);
+        let request = DelAddress(interface_address(index, address, prefix));
+        self.push(format!("remove the address {address} from interface {index}"), request, 0);
     }
 
     /// Adds a permanent ARP entry, so that no ARP request is ever sent for it.
     pub(crate) fn add_neighbour(&mut self, index: u32, address: Ipv4Addr, mac: Mac) {
-        // struct ndmsg: family, padding, index, state, flags, type.
-        let mut body = vec![libc::AF_INET as u8, 0, 0, 0];
-        body.extend(index.to_ne_bytes());
-        body.extend(libc::NUD_PERMANENT.to_ne_bytes());
-        body.extend([0, 0]);
-        attribute(&mut body, libc::NDA_DST, &address.octets());
-        attribute(&mut body, libc::NDA_LLADDR, &mac);
-        let create = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
-        self.push(format!("pin the neighbour {address} of interface {index}"), libc::RTM_NEWNEIGH, create, body);
+        let mut neighbour = NeighbourMessage::default();
+        neighbour.header.family = Family::Inet;
+        neighbour.header.ifindex = index;
+        neighbour.header.state = NeighbourState::Permanent;
+        neighbour.attributes = vec![
+            NeighbourAttribute::Destination(NeighbourAddress::Inet(address)),
+            NeighbourAttribute::LinkLayerAddress(mac.into()),
+        ];
+        let operation = format!("pin the neighbour {address} of interface {index}");
+        self.push(operation, NewNeighbour(neighbour), NLM_F_CREATE | NLM_F_REPLACE);
     }
 
-    fn push(&mut self, operation: String, kind: u16, flags: i32, body: Vec<u8>) {
-        let mut bytes = Vec::with_capacity(HEADER + body.len());
-        bytes.extend(((HEADER + body.len()) as u32).to_ne_bytes());
-        bytes.extend(kind.to_ne_bytes());
-        bytes.extend(((libc::NLM_F_REQUEST | libc::NLM_F_ACK | flags) as u16).to_ne_bytes());
-        bytes.extend((self.messages.len() as u32).to_ne_bytes());
-        bytes.extend(0u32.to_ne_bytes());
-        bytes.extend(body);
-        bytes.resize(aligned(bytes.len()), 0);
+    fn push(&mut self, operation: String, request: RouteNetlinkMessage, flags: u16) {
+        let mut message = NetlinkMessage::from(request);
+        message.header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
+        message.header.sequence_number = self.messages.len() as u32;
+        let mut bytes = Vec::new();
+        message.emit(&mut bytes).expect("the requests are far below the limits of the format");
         self.messages.push(Message { operation, bytes });
     }
 
@@ -161,98 +164,47 @@ fn open() -> Result<OwnedFd, DeployError> {
 /// Reads one acknowledgement for each of `sent`. The kernel has answered before `send` returns.
 fn read_acks(socket: &OwnedFd, sent: &[Message]) -> Result<(), DeployError> {
     let mut first_refused = Ok(());
-    let mut outstanding = sent.len();
     let mut buffer = [0; 8192];
-    while outstanding > 0 {
-        let length = match recv(socket.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT) {
-            Ok(length) => length,
-            Err(Errno::EINTR) => continue,
-            Err(e) => return Err(DeployError::kernel("read the rtnetlink reply", e)),
-        };
-        for errno in acknowledgements(&buffer[..length]) {
-            let request = &sent[sent.len() - outstanding];
-            outstanding -= 1;
-            if errno != 0 && first_refused.is_ok() {
-                let errno = Errno::from_raw(errno);
-                first_refused = Err(DeployError::kernel(&request.operation, errno).advise(advice::veth(errno)));
-            }
-            if outstanding == 0 {
-                break;
-            }
+    for request in sent {
+        let length = recv(socket.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT)
+            .map_err(|e| DeployError::kernel("read the rtnetlink reply", e))?;
+        let errno = acknowledged_errno(&buffer[..length]);
+        if errno != 0 && first_refused.is_ok() {
+            let errno = Errno::from_raw(errno);
+            first_refused = Err(DeployError::kernel(&request.operation, errno).advise(advice::veth(errno)));
         }
     }
     first_refused
 }
 
-/// The errno of each acknowledgement in a received buffer, or 0 for success.
-pub(crate) fn acknowledgements(mut read: &[u8]) -> impl Iterator<Item = i32> {
-    std::iter::from_fn(move || {
-        while read.len() >= HEADER {
-            let length = u32::from_ne_bytes([read[0], read[1], read[2], read[3]]) as usize;
-            let kind = u16::from_ne_bytes([read[4], read[5]]);
-            let error = read.get(HEADER..HEADER + 4).map(|b| i32::from_ne_bytes([b[0], b[1], b[2], b[3]]));
-            // Stop at an invalid length rather than loop forever.
-            read = if length < HEADER { &[] } else { read.get(aligned(length)..).unwrap_or(&[]) };
-            if i32::from(kind) == libc::NLMSG_ERROR {
-                return error.map(|negative| -negative);
-            }
-        }
-        None
-    })
+/// The errno in an acknowledgement, or 0 for success. The kernel sends each in its own datagram. A well-formed one is read
+/// without allocating, so a forked child may call this.
+pub(crate) fn acknowledged_errno(datagram: &[u8]) -> i32 {
+    let Ok(message) = NetlinkBuffer::new(datagram) else { return libc::EIO };
+    ErrorBuffer::new(message.payload(), message.flags()).map_or(libc::EIO, |error| -error.code())
 }
 
-/// `struct ifinfomsg` and the attributes of one end of a veth pair.
-fn veth_end(end: &VethEnd<'_>) -> Vec<u8> {
-    let mut body = link_header(end.index);
-    let mut name = end.name.as_bytes().to_vec();
-    name.push(0);
-    attribute(&mut body, libc::IFLA_IFNAME, &name);
-    attribute(&mut body, libc::IFLA_ADDRESS, &end.mac);
-    if let Some(namespace) = end.namespace {
-        attribute(&mut body, libc::IFLA_NET_NS_FD, &namespace.as_raw_fd().to_ne_bytes());
-    }
-    body
+fn veth_end(end: &VethEnd<'_>) -> LinkMessage {
+    let mut link = LinkMessage::default();
+    link.header.index = end.index;
+    link.attributes = vec![LinkAttribute::IfName(end.name.into()), LinkAttribute::Address(end.mac.into())];
+    link.attributes.extend(end.namespace.map(|namespace| LinkAttribute::NetNsFd(namespace.as_raw_fd())));
+    link
 }
 
-/// `struct ifinfomsg`: family, padding, type, index, flags, which flags to change.
-fn link_header(index: u32) -> Vec<u8> {
-    let mut body = vec![libc::AF_UNSPEC as u8, 0, 0, 0];
-    body.extend(index.to_ne_bytes());
-    body.extend([0; 8]);
-    body
-}
-
-/// `struct ifaddrmsg` and its attributes.
-fn interface_address(index: u32, address: Ipv4Addr, prefix: u8) -> Vec<u8> {
-    let mut body = vec![libc::AF_INET as u8, prefix, 0, libc::RT_SCOPE_UNIVERSE];
-    body.extend(index.to_ne_bytes());
-    attribute(&mut body, libc::IFA_LOCAL, &address.octets());
-    attribute(&mut body, libc::IFA_ADDRESS, &address.octets());
+fn interface_address(index: u32, address: Ipv4Addr, prefix: u8) -> AddressMessage {
+    let mut message = AddressMessage::default();
+    message.header.family = Family::Inet;
+    message.header.prefix_len = prefix;
+    message.header.index = index;
+    message.attributes = vec![AddressAttribute::Local(address.into()), AddressAttribute::Address(address.into())];
     if let Some(host_bits) = u32::MAX.checked_shr(prefix.into()) {
-        attribute(&mut body, libc::IFA_BROADCAST, &(address.to_bits() | host_bits).to_be_bytes());
+        message.attributes.push(AddressAttribute::Broadcast(Ipv4Addr::from_bits(address.to_bits() | host_bits)));
     }
-    body
+    message
 }
 
-fn set_up(link_header: &mut [u8]) {
-    let up = (libc::IFF_UP as u32).to_ne_bytes();
-    link_header[8..12].copy_from_slice(&up);
-    link_header[12..16].copy_from_slice(&up);
-}
-
-fn attribute(body: &mut Vec<u8>, kind: u16, value: &[u8]) {
-    body.extend((4 + value.len() as u16).to_ne_bytes());
-    body.extend(kind.to_ne_bytes());
-    body.extend(value);
-    body.resize(aligned(body.len()), 0);
-}
-
-fn nest(body: &mut Vec<u8>, kind: u16, inside: impl FnOnce(&mut Vec<u8>)) {
-    let mut value = Vec::new();
-    inside(&mut value);
-    attribute(body, kind, &value);
-}
-
-fn aligned(length: usize) -> usize {
-    length.next_multiple_of(4)
+fn set_up(link: &mut LinkMessage) {
+    link.header.flags = LinkFlags::Up;
+    link.header.change_mask = LinkFlags::Up;
 }

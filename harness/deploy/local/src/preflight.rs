@@ -39,16 +39,13 @@ impl Preflight {
         self.checks.iter().all(|check| check.ok || check.optional)
     }
 
-    /// Checks that FUSE file systems, which disk faults need, can be mounted in a sandbox.
-    ///
-    /// # Errors
-    /// The reason and remedy, if mounting failed or could not be attempted.
-    pub fn fuse(&self) -> Result<(), String> {
+    /// Why FUSE file systems, which disk faults need, cannot be mounted in a sandbox, and the remedy.
+    pub fn fuse_problem(&self) -> Option<String> {
         match self.checks.iter().find(|check| check.name == name(PreflightStep::Fuse)) {
-            Some(check) if check.ok => Ok(()),
-            Some(check) if check.fix.is_empty() => Err(check.missing.clone()),
-            Some(check) => Err(format!("{}. {}", check.missing, check.fix)),
-            None => Err(self.to_string()),
+            Some(check) if check.ok => None,
+            Some(check) if check.fix.is_empty() => Some(check.missing.clone()),
+            Some(check) => Some(format!("{}. {}", check.missing, check.fix)),
+            None => Some(self.to_string()),
         }
     }
 }
@@ -146,18 +143,18 @@ mod tests {
         assert!(report.contains("ok       user, mount"), "{report}");
         assert!(report.contains("MISSING  packet sockets (AF_PACKET): Address family not supported"), "{report}");
         assert!(report.contains("modprobe af_packet"), "{report}");
-        assert!(bad.fuse().is_err(), "it was not tried");
+        assert!(bad.fuse_problem().is_some(), "it was not tried");
     }
 
     #[test]
     fn optional_prerequisites_do_not_fail_preflight() {
         let checks = |fuse| vec![check(PreflightStep::Namespaces, None), check(PreflightStep::Fuse, fuse)];
         let with = Preflight { checks: checks(None) };
-        assert!(with.ok() && with.fuse().is_ok());
+        assert!(with.ok() && with.fuse_problem().is_none());
         for (errno, advice) in [(Errno::EACCES, "chmod"), (Errno::ENOENT, "modprobe fuse"), (Errno::EPERM, "")] {
             let without = Preflight { checks: checks(Some(errno)) };
             assert!(without.ok(), "{without}");
-            let reason = without.fuse().expect_err("FUSE is unavailable");
+            let reason = without.fuse_problem().expect("FUSE is unavailable");
             assert!(reason.contains(errno.desc()) && reason.contains(advice), "{reason}");
             assert!(without.to_string().contains("optional FUSE"), "{without}");
         }

@@ -11,6 +11,7 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use duress_agent::LaunchError;
 use duress_agent::command::{capture_output, env_setting, is_installed};
 use duress_agent::executable::PROGRAM;
 use duress_agent::{AgentLauncher, KERNEL_CLOCKS_PARAMETER, LaunchRequest, broker};
@@ -68,7 +69,7 @@ impl AgentLauncher for QemuLauncher {
         "one QEMU virtual machine per node"
     }
 
-    fn check(&self, _: &[HostSpec], placement: &Placement) -> Result<(), String> {
+    fn check(&self, _: &[HostSpec], placement: &Placement) -> Result<(), LaunchError> {
         placement.reject_images().map_err(|e| e.words)?;
         if placement.size.cpu_millis.is_some_and(|millis| !millis.is_multiple_of(1000)) {
             return Err("`hosts.cpus` must be an integer for virtual machines".into());
@@ -78,7 +79,7 @@ impl AgentLauncher for QemuLauncher {
         }
         let emulator = emulator();
         if !is_installed(&emulator) {
-            return Err(format!("{emulator} was not found on the PATH; install QEMU (Debian: qemu-system-x86)"));
+            return Err(format!("{emulator} was not found on the PATH; install QEMU (Debian: qemu-system-x86)").into());
         }
         Kernel::find().map(|_| ())
     }
@@ -105,7 +106,7 @@ impl AgentLauncher for QemuLauncher {
         true
     }
 
-    fn command(&self, request: &LaunchRequest) -> Result<Command, String> {
+    fn command(&self, request: &LaunchRequest) -> Result<Command, LaunchError> {
         let kernel = Kernel::find()?;
         let (memory, disk_modules) = match (&request.location, request.persistent_disk) {
             (Some(_), _) => (512, USER_DISK_MODULES),
@@ -186,7 +187,7 @@ impl AgentLauncher for QemuLauncher {
 }
 
 /// The escaped path of a host's persistent disk, which is created on the first boot.
-fn persistent_disk(host: &str) -> Result<String, String> {
+fn persistent_disk(host: &str) -> Result<String, LaunchError> {
     let path = broker::own_directory().map_err(|e| e.to_string())?.join(format!("{host}.disk"));
     if !path.exists() {
         make_disk(&path, None).map_err(|reason| format!("{reason}; disk faults require mke2fs (Debian: e2fsprogs)"))?;
@@ -195,7 +196,7 @@ fn persistent_disk(host: &str) -> Result<String, String> {
 }
 
 /// Creates an ext4 image. One that is populated from `contents` has no journal, since it need not survive a crash.
-fn make_disk(path: &Path, contents: Option<&Path>) -> Result<(), String> {
+fn make_disk(path: &Path, contents: Option<&Path>) -> Result<(), LaunchError> {
     let made = fs::File::create(path).and_then(|file| file.set_len(DISK_BYTES));
     made.map_err(|e| format!("cannot create {}: {e}", path.display()))?;
     // `mke2fs` is usually not on an unprivileged user's PATH.
@@ -205,7 +206,8 @@ fn make_disk(path: &Path, contents: Option<&Path>) -> Result<(), String> {
     if let Some(folder) = contents {
         make.args(["-O", "^has_journal", "-d"]).arg(folder);
     }
-    capture_output(make.arg(path)).map(drop)
+    capture_output(make.arg(path))?;
+    Ok(())
 }
 
 /// Escapes a path for a QEMU option by doubling its commas.
@@ -214,7 +216,7 @@ fn escape_path(path: &Path) -> String {
 }
 
 /// Detects the format of a disk image.
-fn format(disk: &Path) -> Result<&'static str, String> {
+fn format(disk: &Path) -> Result<&'static str, LaunchError> {
     let mut magic = [0; 4];
     let read = fs::File::open(disk).and_then(|mut file| io::Read::read_exact(&mut file, &mut magic));
     read.map_err(|e| format!("cannot read {}: {e}", disk.display()))?;

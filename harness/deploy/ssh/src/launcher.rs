@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
+use duress_agent::LaunchError;
 use duress_agent::command::{env_setting, is_installed};
 use duress_agent::executable::{PROGRAM, THIS_PROGRAM};
 use duress_agent::{AgentLauncher, HOST_NETWORK_FLAG, LaunchRequest, packet_filter_error, packet_filter_unsupported};
@@ -41,7 +42,7 @@ fn in_sh(line: &str) -> String {
 }
 
 /// The SSH destinations from the scenario, or else from the environment.
-fn configured_destinations(placement: &Placement) -> Result<Vec<String>, String> {
+fn configured_destinations(placement: &Placement) -> Result<Vec<String>, LaunchError> {
     if !placement.ssh.is_empty() {
         return Ok(placement.ssh.clone());
     }
@@ -74,14 +75,15 @@ impl AgentLauncher for Ssh {
         "remote hosts over SSH, listed in `hosts.ssh`"
     }
 
-    fn check(&self, hosts: &[HostSpec], placement: &Placement) -> Result<(), String> {
+    fn check(&self, hosts: &[HostSpec], placement: &Placement) -> Result<(), LaunchError> {
         placement.reject_images().and_then(|()| placement.reject_size()).map_err(|e| e.words)?;
         let configured: BTreeSet<String> = configured_destinations(placement)?.into_iter().collect();
         if configured.is_empty() {
             let hint = "list them in the scenario (hosts: {ssh: [user@a, user@b:2222]}) or set";
             return Err(format!(
                 "no SSH hosts are configured; {hint} {HOSTS_VARIABLE}=user@a,user@b:2222 or {HOSTS_VARIABLE}=@FILE"
-            ));
+            )
+            .into());
         }
         if env_setting(CLIENT_VARIABLE).is_none() && !is_installed("ssh") {
             return Err("ssh is not on the PATH; install an SSH client".into());
@@ -96,13 +98,15 @@ impl AgentLauncher for Ssh {
             let remedy = "add hosts, use fewer nodes, or remove `network: host` so that nodes can share a host";
             return Err(format!(
                 "{nodes} nodes with `network: host` need {nodes} hosts, but {configured} are configured; {remedy}"
-            ));
+            )
+            .into());
         }
         match hosts.len() - nodes {
             0 | 1 => Ok(()),
             more => Err(format!(
                 "with `network: host`, all {more} client hosts would share this machine's address; set `clients: 1`"
-            )),
+            )
+            .into()),
         }
     }
 
@@ -149,7 +153,7 @@ impl AgentLauncher for Ssh {
         true
     }
 
-    fn command(&self, request: &LaunchRequest) -> Result<Command, String> {
+    fn command(&self, request: &LaunchRequest) -> Result<Command, LaunchError> {
         let Some(destination) = request.location.as_deref() else {
             // Clients stay on this machine.
             let mut command = Command::new(THIS_PROGRAM);

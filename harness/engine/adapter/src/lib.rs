@@ -18,6 +18,6 @@ pub use capabilities::{MachineAdapter, NotModelCheckable, ScenarioTemplate, Simu
 pub use machines::{Machines, OpaqueMachines};
 #[cfg(feature = "runtime")]
 pub use programs::{
-    Administrator, ClientLauncher, ExitPolicy, HostAddresses, LineReader, LogObserver, MonitorLauncher, MonitorNotice,
-    MonitorReport, NodeLauncher, NodePlacement, Program, ProgramAdapter,
+    AdapterError, Administrator, ClientLauncher, ExitPolicy, HostAddresses, LineReader, LogObserver, MonitorLauncher,
+    MonitorNotice, MonitorReport, NodeLauncher, NodePlacement, Program, ProgramAdapter,
 };

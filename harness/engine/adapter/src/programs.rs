@@ -70,6 +70,9 @@ pub struct Program {
     pub contained: Option<serde_json::Value>,
 }
 
+/// Why an adapter failed. Each target has its own causes.
+pub type AdapterError = Box<dyn std::error::Error + Send + Sync>;
+
 /// A target whose nodes are programs.
 pub trait ProgramAdapter:
     NodeLauncher + ExitPolicy + MonitorLauncher + ClientLauncher + Administrator + Send + Sync

@@ -261,7 +261,7 @@ fn read_merged(inputs: &[Input], reading: &ReadOptions) -> Result<Repeatable, Er
         }
         histories.push((read.name, read.history));
     }
-    let history = Arc::new(merge(histories).map_err(Error::Usage)?.into());
+    let history = Arc::new(merge(histories).map_err(|error| Error::Usage(error.to_string()))?.into());
     let again = repeated.into_iter().collect::<Option<_>>().map(Input::Merged);
     Ok((
         ReadHistory { name: names.join(", "), history, bytes, elapsed: start.elapsed(), unused_columns, doubts },

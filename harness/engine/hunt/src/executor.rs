@@ -40,13 +40,16 @@ pub trait Executor: Sync {
     fn describe(&self, example: &Example) -> Finding;
 }
 
+/// Why a worker cannot continue. Each executor has its own causes.
+pub type WorkerError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Runs tasks on one thread.
 pub trait Worker {
     /// Returns the task's runs in order, or none if it was not started or was interrupted.
     ///
     /// # Errors
     /// If no further run can succeed. This ends the search.
-    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String>;
+    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, WorkerError>;
 }
 
 /// The capabilities of an [`Executor`], apart from running a case.

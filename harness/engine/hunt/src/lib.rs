@@ -64,12 +64,12 @@ pub use determinism::Divergence;
 pub use environment::in_environment;
 pub use executor::{
     Capabilities, Control, Example, Executor, GRACE, HuntProgress, Measurements, Origin, Purpose, RunResult, Task,
-    Variation, Worker,
+    Variation, Worker, WorkerError,
 };
 pub use finding::{CaseSize, Consequence, Finding, stored as stored_findings};
 pub use kept::KeptRun;
 pub use known::{KnownRuns, KnownTotals, is_known, remove_known};
-pub use machine_repro::{MachineRepro, ReproError};
+pub use machine_repro::MachineRepro;
 pub use machines::{FailingRun, Machines};
 pub use nearby::{NearbySearch, Neighbour, Recurrence, measure_nearby, search_nearby};
 pub use padding::value_padding;
@@ -78,7 +78,7 @@ pub use planner::SHORT_SEARCH_RUNS;
 pub use planner::SearchOptions;
 pub use property::Property;
 pub use rate::Rate;
-pub use repro::{Repro, ReproFields, ReproFinding};
+pub use repro::{Repro, ReproError, ReproFields, ReproFinding};
 pub use search::{Observer, search};
 pub use shrink::{Shrunk, resolve_selectors, shrink};
 pub use simulator::{CaseRunner, RunnerFactory};

@@ -16,8 +16,8 @@ use duress_scenario::{Scenario, fault_to_yaml};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
-use thiserror::Error;
 
+use crate::repro::ReproError;
 use crate::repro::{MAX_FILE_BYTES, truncate};
 use crate::{Case, Gap, Property, Rate, Repro, ReproFinding, Selection, WallClocks};
 use numbers::NumbersRow;
@@ -43,14 +43,6 @@ pub struct MachineRepro {
     pub rate: Option<Rate>,
     /// The run.
     pub case: Case,
-}
-
-/// An invalid repro file.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{file}: {problem}")]
-pub struct ReproError {
-    file: String,
-    problem: String,
 }
 
 const MAX_FAULTS: usize = 1_000;
@@ -306,13 +298,13 @@ impl MachineRepro {
     /// If the file is malformed or describes an impossible run.
     pub fn parse(bytes: &[u8], file: &str, plugins: &PluginCatalog<'_>) -> Result<MachineRepro, ReproError> {
         let read = || {
-            let repro = Repro::open(bytes)?.ok_or("not a repro file: it has no `finding`")?;
+            let repro = Repro::open(bytes)?.ok_or(ReproError::NoFinding)?;
             if !repro.is_of_machines() {
-                return Err("not a repro of simulated state machines".into());
+                return Err(ReproError::NotOfMachines);
             }
-            repro.read::<File>()?.check(plugins)
+            repro.read::<File>()?.check(plugins).map_err(ReproError::Malformed)
         };
-        read().map_err(|problem: String| ReproError { file: file.into(), problem })
+        read().map_err(|error| ReproError::InFile { file: file.into(), source: error.into() })
     }
 }
 

@@ -10,6 +10,7 @@ use duress_machine_sim::SimRun;
 use duress_scenario::{Faults, Scenario};
 
 use crate::Violation;
+use crate::WorkerError;
 use crate::executor::{Capabilities, Control, Measurements, Origin, RunResult, Task, Variation, Worker};
 use crate::guided::{Explored, Repertoire, Root, SearchSpace};
 use crate::kept::KeptRun;
@@ -156,9 +157,9 @@ impl Machines {
 }
 
 impl Worker for MachineWorker<'_> {
-    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
+    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, WorkerError> {
         match task {
-            Task::Run(origin @ Origin::Written(_)) => self.run_as_written(origin, control),
+            Task::Run(origin @ Origin::Written(_)) => Ok(self.run_as_written(origin, control)?),
             Task::Run(origin) => {
                 let diverged = self.machines.take_diverged(origin);
                 let run = diverged.unwrap_or_else(|| self.runner.simulate(&self.machines.case(origin)));
@@ -167,7 +168,7 @@ impl Worker for MachineWorker<'_> {
                 self.runner.recycle(run);
                 Ok(vec![result?])
             }
-            _ => self.explore(task, control),
+            _ => Ok(self.explore(task, control)?),
         }
     }
 }

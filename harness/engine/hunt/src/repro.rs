@@ -22,6 +22,32 @@ pub(crate) const MAX_FILE_BYTES: usize = 1 << 20;
 const OPENING: &str = "# Replay this file with `duress replay`. After a fix, add --check-fix.\n";
 const RECORDING: &str = "recording:";
 
+/// A repro cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ReproError {
+    #[error("the file exceeds the limit of {} KiB for repro files", MAX_FILE_BYTES >> 10)]
+    TooLarge,
+    #[error("the file is not valid UTF-8: {0}")]
+    Encoding(#[from] std::str::Utf8Error),
+    #[error("unsupported repro format {0}; this version of Duress reads format {FORMAT}")]
+    Format(u64),
+    #[error("{}", truncate(&.0.to_string()))]
+    Upgrade(#[from] migration::UpgradeError),
+    /// The parser's message, with its location.
+    #[error("{}", truncate(.0))]
+    Malformed(String),
+    #[error("not a repro file: it has no `finding`")]
+    NoFinding,
+    #[error("not a repro of simulated state machines")]
+    NotOfMachines,
+    #[error("{file}: {source}")]
+    InFile { file: String, source: Box<ReproError> },
+}
+
+fn malformed(error: impl fmt::Display) -> ReproError {
+    ReproError::Malformed(error.to_string())
+}
+
 /// The contents of a repro file. `Display` gives its text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Repro {
@@ -94,7 +120,7 @@ impl Repro {
     ///
     /// # Errors
     /// If the repro is too large, malformed or of a later format.
-    pub fn open(bytes: &[u8]) -> Result<Option<Repro>, String> {
+    pub fn open(bytes: &[u8]) -> Result<Option<Repro>, ReproError> {
         let bytes = &to_utf8(bytes);
         let text = &*String::from_utf8_lossy(bytes);
         let is_current = text.lines().any(|line| line.starts_with("finding:") || line.starts_with(RECORDING));
@@ -102,14 +128,14 @@ impl Repro {
             return Ok(None);
         }
         if bytes.len() > MAX_FILE_BYTES {
-            return Err(format!("the file exceeds the limit of {} KiB for repro files", MAX_FILE_BYTES >> 10));
+            return Err(ReproError::TooLarge);
         }
-        std::str::from_utf8(bytes).map_err(|e| format!("the file is not valid UTF-8: {e}"))?;
-        let text = if is_current { text.to_owned() } else { upgrade(text).map_err(|problem| truncate(&problem))? };
+        std::str::from_utf8(bytes)?;
+        let text = if is_current { text.to_owned() } else { upgrade(text)? };
         let repro = Repro::from_text(text);
         match repro.read::<Outlined>()?.recording.format {
             FORMAT => Ok(Some(repro)),
-            other => Err(format!("unsupported repro format {other}; this version of Duress reads format {FORMAT}")),
+            other => Err(ReproError::Format(other)),
         }
     }
 
@@ -117,8 +143,8 @@ impl Repro {
     ///
     /// # Errors
     /// The problem and its location, if they are malformed.
-    pub fn read<T: DeserializeOwned>(&self) -> Result<T, String> {
-        duress_yaml::from_str(&self.text).map_err(|error| truncate(&error.to_string()))
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, ReproError> {
+        duress_yaml::from_str(&self.text).map_err(malformed)
     }
 
     /// Whether an [opened](Repro::open) repro is one of simulated state machines. Any other is a scenario that
@@ -154,20 +180,20 @@ fn to_yaml(value: &impl Serialize) -> Value {
 }
 
 /// The text of an old repro in the current format.
-fn upgrade(text: &str) -> Result<String, String> {
+fn upgrade(text: &str) -> Result<String, ReproError> {
     if let Some(Upgraded { finding, recording, .. }) = migration::of_processes(text)? {
         // The scenario keeps its lines, so that errors point at the user's text.
         let finding = flow::inline(&to_yaml(&finding));
         let recording = flow::nested_block(&to_yaml(&recording));
         return Ok(format!("{text}\nfinding: {finding}\n{RECORDING}\n  format: {FORMAT}\n{recording}"));
     }
-    let document: Value = duress_yaml::from_str(text).map_err(|error| error.to_string())?;
-    let json = serde_json::to_value(&document).map_err(|error| error.to_string())?;
+    let document: Value = duress_yaml::from_str(text).map_err(malformed)?;
+    let json = serde_json::to_value(&document).map_err(malformed)?;
     let Upgraded { finding, recording, faults } = migration::of_machines(json)?;
     // JSON would lose the order of the scenario's keys.
     let mut scenario = document[migration::SCENARIO].as_mapping().cloned().unwrap_or_default();
     scenario.insert("faults".into(), to_yaml(&faults));
-    let finding = ReproFinding::deserialize(finding).map_err(|error| format!("finding: {error}"))?;
+    let finding = ReproFinding::deserialize(finding).map_err(|error| malformed(format_args!("finding: {error}")))?;
     Ok(Repro::new(&finding, scenario, &recording).text)
 }
 

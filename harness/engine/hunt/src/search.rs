@@ -5,6 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use tracing::{debug, debug_span};
+
+use crate::WorkerError;
 use crate::executor::{Control, Executor, Limits, Origin, Purpose, RunResult, Task, Worker};
 use crate::guided::{CaseFormat, Recipe};
 use crate::planner::{Job, Planner};
@@ -41,7 +44,7 @@ struct State<'a> {
     started: u64,
     counted: u64,
     /// Results that wait for those of earlier jobs, by position.
-    waiting: BTreeMap<u64, (Job, Result<JobResults, String>)>,
+    waiting: BTreeMap<u64, (Job, Result<JobResults, WorkerError>)>,
     checkpoint_due: Instant,
     checkpoint_interval: Duration,
 }
@@ -61,7 +64,7 @@ pub fn search(
     (mut earlier, recovered): (Totals, Vec<RunResult>),
     progress: &HuntProgress,
     observer: &dyn Observer,
-) -> Result<Searched, String> {
+) -> Result<Searched, WorkerError> {
     let capabilities = executor.capabilities();
     let began = options.began;
     let cursor: Cursor = earlier.cursor.take().unwrap_or_default();
@@ -144,8 +147,9 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn run(&self, worker: &mut dyn Worker, position: u64, job: &Job) -> Result<JobResults, String> {
+    fn run(&self, worker: &mut dyn Worker, position: u64, job: &Job) -> Result<JobResults, WorkerError> {
         let Job { purpose, attempt, seed, .. } = *job;
+        let _span = debug_span!("job", position, seed = seed.0, ?purpose).entered();
         // A regression that the time limit left out would turn a known failure into `valid`.
         let is_required = job.is_required || (purpose == Purpose::Regression && !self.limits.is_stopped());
         let control = Control { purpose, attempt, seed, position, is_required, limits: &self.limits };
@@ -154,9 +158,10 @@ impl<'a> Search<'a> {
             let mut runs = worker.execute(task, &control)?;
             for run in &mut runs {
                 run.known = remove_known(self.limits.known, &mut run.failed);
+                debug!(verdict = ?run.verdict(), violations = run.failed.len(), "a run has ended");
                 control.report_violations(&run.failed);
             }
-            Ok::<_, String>(runs)
+            Ok::<_, WorkerError>(runs)
         };
         let mut results = JobResults { runs: execute(&job.task)?, ..JobResults::default() };
         let continues = !results.runs.is_empty() && !has_failed(&results.runs);
@@ -164,7 +169,7 @@ impl<'a> Search<'a> {
         let mut run_also = |task: Task| {
             let run = if control.is_wanted() { execute(&task)?.pop() } else { None };
             lacks_run |= run.is_none();
-            Ok::<_, String>(run)
+            Ok::<_, WorkerError>(run)
         };
         if job.also_without_faults && continues {
             results.without_faults = run_also(Task::WithoutFaults)?;
@@ -180,7 +185,7 @@ impl<'a> Search<'a> {
     }
 
     /// Counts the results of a job, and of the later ones that have waited for it.
-    fn count(&self, position: u64, job: Job, results: Result<JobResults, String>) {
+    fn count(&self, position: u64, job: Job, results: Result<JobResults, WorkerError>) {
         let state = &mut *self.lock();
         state.waiting.insert(position, (job, results));
         let known = state.tracker.examples.len();
@@ -192,7 +197,7 @@ impl<'a> Search<'a> {
             // The jobs that happened to be running when the search ended must not affect exact results.
             let is_surplus = state.tracker.has_failed() || (state.tracker.is_over() && !job.is_required);
             if !(self.limits.is_exact && is_surplus) {
-                state.tracker.count(&job, results, &mut state.planner);
+                state.tracker.count(&job, results.map_err(|error| error.to_string()), &mut state.planner);
             }
             if state.tracker.is_over() {
                 self.limits.end.fetch_min(state.counted, Ordering::Relaxed);

@@ -27,6 +27,14 @@ const MAX_REASONS: usize = 20;
 /// The maximum number of names in each of the other tables.
 const MAX_NAMES: usize = 100_000;
 
+/// Totals that were read from a file contradict themselves, or those of another shard.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{field}: {problem}")]
+pub struct TotalsError {
+    field: &'static str,
+    problem: String,
+}
+
 /// The results of a hunt. They exclude reruns, and regressions that passed.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Totals {
@@ -350,43 +358,60 @@ impl Totals {
         statistics::describe_search((self.failed, self.failed + self.clean()), self.sample(), self.guided)
     }
 
-    /// Checks the invariants of totals that were read from a file. An error starts with the name of the field.
-    pub fn validate(&self, finished: bool) -> Result<(), String> {
+    /// Checks the invariants of totals that were read from a file.
+    pub fn validate(&self, finished: bool) -> Result<(), TotalsError> {
         let Totals { runs, failed, .. } = *self;
         let failed_as_written = self.as_written.as_ref().map_or(0, |written| written.tally.invalid);
         if runs > MAX_RUNS {
-            Err(format!("runs: more than {MAX_RUNS}"))
+            Err(TotalsError { field: "runs", problem: format!("more than {MAX_RUNS}") })
         } else if failed
             .saturating_add(self.unknown)
             .saturating_add(self.infrastructure())
             .saturating_add(self.known.runs)
             > runs
         {
-            Err(format!("runs: {runs} is fewer than the runs that failed or have no verdict"))
+            Err(TotalsError {
+                field: "runs",
+                problem: format!("{runs} is fewer than the runs that failed or have no verdict"),
+            })
         } else if self.known.complete > self.known.runs {
-            Err(format!("known: more complete runs than the {} that there are", self.known.runs))
+            Err(TotalsError {
+                field: "known",
+                problem: format!("more complete runs than the {} that there are", self.known.runs),
+            })
         } else if (failed > 0) == self.findings.is_empty() || self.findings.len() > MAX_FINDINGS {
-            Err(format!("findings: {} do not fit {failed} failed runs", self.findings.len()))
+            Err(TotalsError {
+                field: "findings",
+                problem: format!("{} do not fit {failed} failed runs", self.findings.len()),
+            })
         } else if let Some(required) = self.required_runs.filter(|required| runs < *required)
             && finished
             && self.conclusion().verdict == Verdict::Valid
         {
-            Err(format!("runs: the shard is marked as finished after {runs} of {required} runs"))
+            Err(TotalsError {
+                field: "runs",
+                problem: format!("the shard is marked as finished after {runs} of {required} runs"),
+            })
         } else if self.cursor.as_ref().is_some_and(|cursor| !cursor.fits(runs)) {
-            Err(format!("cursor: the position does not fit {runs} runs"))
+            Err(TotalsError { field: "cursor", problem: format!("the position does not fit {runs} runs") })
         } else if failed_as_written > failed || self.independent.is_some_and(|tally| tally.runs() > runs) {
-            Err(format!("runs: {runs} is fewer than the independent runs, or than those that failed as written"))
+            Err(TotalsError {
+                field: "runs",
+                problem: format!("{runs} is fewer than the independent runs, or than those that failed as written"),
+            })
         } else {
             Ok(())
         }
     }
 
     /// Adds the results of other seeds.
-    pub fn add(&mut self, other: Totals) -> Result<(), String> {
+    pub fn add(&mut self, other: Totals) -> Result<(), TotalsError> {
         match (&mut self.processes, other.processes) {
             (None, None) => {}
             (Some(total), Some(other)) if total.backend == other.backend => total.add(other),
-            _ => return Err("processes: the other shards used another backend".into()),
+            _ => {
+                return Err(TotalsError { field: "processes", problem: "the other shards used another backend".into() });
+            }
         }
         self.runs += other.runs;
         self.no_faults = self.no_faults.max(other.no_faults);
@@ -424,7 +449,10 @@ impl Totals {
         }
         self.findings.sort_by_key(|finding| (finding.first_seed, finding.anomaly()));
         if self.findings.len() > MAX_FINDINGS {
-            return Err(format!("findings: the shards have more than {MAX_FINDINGS} distinct findings"));
+            return Err(TotalsError {
+                field: "findings",
+                problem: format!("the shards have more than {MAX_FINDINGS} distinct findings"),
+            });
         }
         Ok(())
     }

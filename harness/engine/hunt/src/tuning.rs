@@ -153,18 +153,26 @@ impl Tuning {
     ///
     /// # Errors
     /// If a name is unknown, or a value is not a number from 0 to 1,000.
-    pub fn with(self, changes: &str) -> Result<Tuning, String> {
+    pub fn with(self, changes: &str) -> Result<Tuning, TuningError> {
         let mut tuning = self;
         for change in changes.split(',').filter(|change| !change.is_empty()) {
             let (name, value) = change.split_once('=').unwrap_or((change, ""));
-            let unknown = || format!("unknown name {name:?}; the names are {}", Tuning::NAMES.join(", "));
-            let field = tuning.field(name).ok_or_else(unknown)?;
+            let field = tuning.field(name).ok_or_else(|| TuningError::Name(name.into()))?;
             let max = if name.ends_with("_share") { 1.0 } else { 1000.0 };
             let number = value.parse().ok().filter(|number| (0.0..=max).contains(number));
-            *field = number.ok_or_else(|| format!("{name} must be a number from 0 to {max}, not {value:?}"))?;
+            *field = number.ok_or_else(|| TuningError::Value { name: name.into(), max, value: value.into() })?;
         }
         Ok(tuning)
     }
+}
+
+/// A change of the tuning is invalid.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub enum TuningError {
+    #[error("unknown name {0:?}; the names are {names}", names = Tuning::NAMES.join(", "))]
+    Name(String),
+    #[error("{name} must be a number from 0 to {max}, not {value:?}")]
+    Value { name: String, max: f64, value: String },
 }
 
 #[cfg(test)]
@@ -175,7 +183,7 @@ mod tests {
     fn a_change_needs_a_known_name_and_a_number_in_range() {
         let changed = Tuning { rare_share: 0.0, max_rest: 4.0, ..Tuning::PROGRAMS };
         assert_eq!(Tuning::PROGRAMS.with("rare_share=0,max_rest=4"), Ok(changed));
-        assert!(Tuning::PROGRAMS.with("rare=0").unwrap_err().starts_with("unknown name"));
-        assert!(Tuning::PROGRAMS.with("rare_share=2").unwrap_err().contains("from 0 to 1,"));
+        assert!(Tuning::PROGRAMS.with("rare=0").unwrap_err().to_string().starts_with("unknown name"));
+        assert!(Tuning::PROGRAMS.with("rare_share=2").unwrap_err().to_string().contains("from 0 to 1,"));
     }
 }

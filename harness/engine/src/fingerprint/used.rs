@@ -35,6 +35,20 @@ pub struct UsedFiles {
     is_truncated: bool,
 }
 
+/// Two results did not use the same files, or may not have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FilesDiffer {
+    /// The file with this name has two versions.
+    #[error("the file {0:.200?}, or a variable that it names, differs")]
+    Version(String),
+    /// Only a part of the project was recorded.
+    #[error("the project has over {MAX_PROJECT_FILES} files or {} MiB, too many to rule out a change", MAX_PROJECT_BYTES >> 20)]
+    TooMany,
+    /// The description of a change since the earlier runs.
+    #[error("{0}")]
+    Changed(String),
+}
+
 impl UsedFiles {
     /// Whether a change to any of the files would be noticed.
     pub fn is_complete(&self) -> bool {
@@ -52,12 +66,12 @@ impl UsedFiles {
         Recording::new(scenario)?.change(self)
     }
 
-    /// Adds the files of another result. Fails with a description of a file that has two versions.
-    pub fn merge(&mut self, other: UsedFiles) -> Result<(), String> {
+    /// Adds the files of another result.
+    pub fn merge(&mut self, other: UsedFiles) -> Result<(), FilesDiffer> {
         self.is_truncated |= other.is_truncated;
         for (name, version) in other.versions {
             if *self.versions.entry(name.clone()).or_insert_with(|| version.clone()) != version {
-                return Err(format!("the file {name:.200?}, or a variable that it names, differs"));
+                return Err(FilesDiffer::Version(name));
             }
         }
         Ok(())
@@ -90,18 +104,15 @@ impl FileRecorder {
         }
     }
 
-    /// Continues from the files of earlier runs. Fails with a description of one that has changed, or may have.
-    pub fn resume(&self, earlier: UsedFiles) -> Result<(), String> {
+    /// Continues from the files of earlier runs.
+    pub fn resume(&self, earlier: UsedFiles) -> Result<(), FilesDiffer> {
         if earlier.is_truncated {
-            let mebibytes = MAX_PROJECT_BYTES >> 20;
-            return Err(format!(
-                "the project has over {MAX_PROJECT_FILES} files or {mebibytes} MiB, too many to rule out a change"
-            ));
+            return Err(FilesDiffer::TooMany);
         }
         let mut own = self.lock();
         let Some(recording) = own.as_mut() else { return Ok(()) };
         match recording.change(&earlier) {
-            Some(change) => Err(change),
+            Some(change) => Err(FilesDiffer::Changed(change)),
             None => recording.files.merge(earlier),
         }
     }

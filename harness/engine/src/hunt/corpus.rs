@@ -99,7 +99,7 @@ pub(super) fn read_cases(
 ) -> Result<(Vec<Arc<Recipe>>, usize), Failure> {
     let located = |problem: String| Failure::Usage(format!("{}: {problem}", file.display()));
     let text = String::from_utf8(store::read(file)?.unwrap_or_default()).map_err(|error| located(error.to_string()))?;
-    let (cases, foreign) = format.read(&text, max).map_err(located)?;
+    let (cases, foreign) = format.read(&text, max).map_err(|error| located(error.to_string()))?;
     if foreign > 0 {
         engine
             .warn(&format!("warning: {}: skipped {foreign} cases for other faults, hosts or timeouts", file.display()));

@@ -123,7 +123,7 @@ fn read_json<T: serde::de::DeserializeOwned>(
     upgrade: fn(&mut serde_json::Value),
 ) -> Result<Option<T>, Failure> {
     let parse = |bytes: Vec<u8>| {
-        versioned::require_known(&bytes)?;
+        versioned::require_known(&bytes).map_err(|error| error.to_string())?;
         files::parse_upgraded(&bytes, upgrade).map_err(|error| error.to_string())
     };
     read(file)?.map(parse).transpose().map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))

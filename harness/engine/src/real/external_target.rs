@@ -122,14 +122,20 @@ impl Target for ExternalTarget {
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
         let program = self.adapter.node(&self.options, &self.placement(hosts, node, data_dir), state);
         let Program { program, args, mut env, working_dir, monitor, stop, stops_within, contained } =
-            program.map_err(TargetError)?;
+            program.map_err(|error| TargetError(error.to_string()))?;
         let stop = GracefulStop { signal: stop, timeout: stops_within };
-        let observer = self.adapter.observer(&monitor).map_err(TargetError)?.map(|observer| {
-            let reader = observer.reader.map(|mut read| {
-                Box::new(move |line: &str| read(line).into_iter().map(node_message).collect()) as LineReader
+        let observer =
+            self.adapter.observer(&monitor).map_err(|error| TargetError(error.to_string()))?.map(|observer| {
+                let reader = observer.reader.map(|mut read| {
+                    Box::new(move |line: &str| read(line).into_iter().map(node_message).collect()) as LineReader
+                });
+                LogObserver {
+                    facts: observer.facts,
+                    reader,
+                    has_roles: observer.has_roles,
+                    has_polls: observer.has_polls,
+                }
             });
-            LogObserver { facts: observer.facts, reader, has_roles: observer.has_roles, has_polls: observer.has_polls }
-        });
         let checks_output = self.has_added_patterns || observer.as_ref().is_some_and(|one| one.reader.is_some());
         if checks_output || self.awaits_lines {
             // First, so that the target's own setting wins.
@@ -159,7 +165,8 @@ impl Target for ExternalTarget {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
         let program = self.adapter.preparation(&self.options, &self.placement(hosts, node, data_dir));
-        let Some(Program { program, args, env, working_dir, stop, stops_within, .. }) = program.map_err(TargetError)?
+        let Some(Program { program, args, env, working_dir, stop, stops_within, .. }) =
+            program.map_err(|error| TargetError(error.to_string()))?
         else {
             return Ok(None);
         };
@@ -218,7 +225,8 @@ impl Target for ExternalTarget {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
         let placement = self.placement(hosts, request.node, data_dir);
-        let config = self.adapter.step(&self.options, &placement, request).map_err(TargetError)?;
+        let config =
+            self.adapter.step(&self.options, &placement, request).map_err(|error| TargetError(error.to_string()))?;
         Ok(ProcessPlan::this_program(self.internal_args("run-step", &config)))
     }
 
@@ -232,7 +240,10 @@ impl Target for ExternalTarget {
     fn client_host(&self, addresses: &[Ipv4Addr]) -> Result<ProcessPlan, TargetError> {
         let nodes = self.nodes(addresses);
         let hosts = HostAddresses { nodes: &nodes, clients: &addresses[nodes.len()..] };
-        let config = self.adapter.clients(&self.options, &hosts, self.serving, &self.workloads).map_err(TargetError)?;
+        let config = self
+            .adapter
+            .clients(&self.options, &hosts, self.serving, &self.workloads)
+            .map_err(|error| TargetError(error.to_string()))?;
         Ok(ProcessPlan::this_program(self.internal_args("clients", &config)))
     }
 

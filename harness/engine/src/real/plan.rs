@@ -29,7 +29,7 @@ pub(super) struct RunInputs {
 /// The containers of a scenario's nodes.
 pub(super) fn containers(engine: &Engine, scenario: &Scenario) -> Result<Vec<ContainerSpec>, Failure> {
     match engine.target_of(scenario)?.programs() {
-        Some(programs) => programs.containers(scenario.target.options()).map_err(Failure::Usage),
+        Some(programs) => programs.containers(scenario.target.options()).map_err(Failure::usage),
         None => Ok(Vec::new()),
     }
 }

@@ -167,6 +167,7 @@ fn search(
         !is_answered && (counts.runs == 0 || started.elapsed() < options.search)
     });
     let elapsed = started.elapsed();
+    tracing::debug!(rate = ?repro.rate, needed, recurred = nearby.found.is_some(), "tried nearby runs");
     let warn = |failure: &Failure| engine.warn(&format!("warning: cannot save the new repro: {failure}"));
     let to_save = nearby.found.as_ref().zip(options.out.as_deref());
     let file = to_save.and_then(|(found, out)| save(engine, repro, found, out).inspect_err(warn).ok());

@@ -43,10 +43,12 @@ impl ReproHeader {
     /// The header of a file's contents, which errors call `name`. `None` if it is no repro of processes.
     pub fn parse(bytes: &[u8], name: &str) -> Result<Option<ReproHeader>, Failure> {
         let invalid = |problem: String| Failure::Usage(format!("{name}: {problem}"));
-        let Some(repro) = Repro::open(bytes).map_err(invalid)?.filter(|repro| !repro.is_of_machines()) else {
+        let Some(repro) =
+            Repro::open(bytes).map_err(|error| invalid(error.to_string()))?.filter(|repro| !repro.is_of_machines())
+        else {
             return Ok(None);
         };
-        let ReproFields { finding, recording } = repro.read().map_err(invalid)?;
+        let ReproFields { finding, recording } = repro.read().map_err(|error| invalid(error.to_string()))?;
         Ok(Some(ReproHeader { finding, ..recording }))
     }
 

@@ -58,7 +58,7 @@ pub fn runs_programs(engine: &Engine, scenario: &Scenario) -> bool {
 pub fn parse(engine: &Engine, bytes: &[u8], name: &str, path: &Path) -> Result<(MachineRepro, ReproSource), Failure> {
     let definitions = engine.definitions();
     let repro = MachineRepro::parse(bytes, name, &definitions).map_err(|error| {
-        if Repro::open(bytes) != Ok(None) || Scenario::parse_bytes(bytes, name, &[], &definitions).is_err() {
+        if !matches!(Repro::open(bytes), Ok(None)) || Scenario::parse_bytes(bytes, name, &[], &definitions).is_err() {
             return Failure::Usage(error.to_string());
         }
         let [run, hunt] = ["run", "hunt"].map(|subcommand| engine.frontend().command_line(subcommand, path));

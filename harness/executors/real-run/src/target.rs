@@ -47,7 +47,7 @@ pub struct MonitorPlan {
 }
 
 /// Monitors a node until the given control channel closes.
-pub type MonitorFunction = Box<dyn FnOnce(UnixStream) -> Result<(), String> + Send>;
+pub type MonitorFunction = Box<dyn FnOnce(UnixStream) -> Result<(), Box<dyn std::error::Error + Send + Sync>> + Send>;
 
 /// Turns a line of a node's log into [reports](NodeMessage::Report) and [facts](NodeMessage::Fact).
 pub type LineReader = Box<dyn FnMut(&str) -> Vec<NodeMessage> + Send>;

@@ -1,8 +1,17 @@
 //! Splits a `command` or `entrypoint` string into arguments, as Docker Compose does. Quoting works like a shell's, but
 //! no shell runs, so nothing is expanded.
 
+/// A command line is incomplete.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SplitError {
+    #[error("the command ends with a backslash")]
+    Backslash,
+    #[error("the closing {0} is missing")]
+    Unclosed(char),
+}
+
 /// The arguments of a command line. The line ends at its first unquoted shell operator, which is returned if more follows.
-pub fn split(line: &str) -> Result<(Vec<String>, Option<char>), String> {
+pub fn split(line: &str) -> Result<(Vec<String>, Option<char>), SplitError> {
     let mut words = Vec::new();
     let mut word = None::<String>;
     let mut cut = None;
@@ -19,7 +28,7 @@ pub fn split(line: &str) -> Result<(Vec<String>, Option<char>), String> {
             (None | Some('"'), '\\') => word.get_or_insert_default().push(match chars.next() {
                 Some('n') => '\n',
                 Some('t') => '\t',
-                other => other.ok_or("the command ends with a backslash")?,
+                other => other.ok_or(SplitError::Backslash)?,
             }),
             (None, '"' | '\'') => {
                 word.get_or_insert_default();
@@ -40,7 +49,7 @@ pub fn split(line: &str) -> Result<(Vec<String>, Option<char>), String> {
         }
     }
     match closing {
-        Some(close) => Err(format!("the closing {close} is missing")),
+        Some(close) => Err(SplitError::Unclosed(close)),
         None => Ok((words.into_iter().chain(word).collect(), cut)),
     }
 }

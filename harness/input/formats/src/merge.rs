@@ -7,15 +7,41 @@ use duress_core::history::{Format, Imported, NilRead, Operation, Process, Proces
 use crate::timestamp::TimeResolution;
 use crate::{json_keys, pairing};
 
+/// Histories cannot be merged.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MergeError {
+    /// There is no file.
+    #[error("no histories to merge")]
+    Empty,
+    /// The file is a whole run.
+    #[error("{0}: cannot merge the history of a Duress run, which already contains all its clients")]
+    WholeRun(String),
+    /// The two files record outcomes differently.
+    #[error("{0} and {1} use different conventions for nil reads or failures; set --nil-read and --failed")]
+    Conventions(String, String),
+    /// The two files record keys differently.
+    #[error("only one of {0} and {1} uses [key value] tuples; set --keys")]
+    Keys(String, String),
+    /// The two files record times differently.
+    #[error("the times of {0} and {1} have different units")]
+    Units(String, String),
+    /// The operation in this file and line has no time.
+    #[error("{0}:{1}: the operation has no timestamp, which merging requires")]
+    NoTime(String, usize),
+    /// The merged operations are inconsistent.
+    #[error("line {}: {}", .0.line, .0.message)]
+    Order(crate::ReadError),
+}
+
 /// Merges `(file name, history)` pairs by timestamp. Processes of different files are always distinct; renumbered ones
 /// are named after their file. O(n log n).
 ///
 /// # Errors
 /// If an entry has no time, or the files have different conventions. The message gives the location.
-pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
+pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, MergeError> {
     let mut histories = histories.into_iter();
     let Some((first, mut merged)) = histories.next() else {
-        return Err("no histories to merge".into());
+        return Err(MergeError::Empty);
     };
     clear_final_marker(&mut merged);
     // Track the processes of each file, to attribute errors to it.
@@ -24,9 +50,7 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     let mut files = vec![(first.clone(), taken.clone())];
     for (file, mut history) in histories {
         if !history.events.is_empty() || !merged.events.is_empty() {
-            return Err(format!(
-                "{file}: cannot merge the history of a Duress run, which already contains all its clients"
-            ));
+            return Err(MergeError::WholeRun(file));
         }
         // One client's log may have only reads, and so look like a history of registers.
         if history.format == merged.format && history.conventions.nil_read != merged.conventions.nil_read {
@@ -34,17 +58,15 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
         }
         merged.truncated |= history.truncated;
         if history.conventions != merged.conventions {
-            return Err(format!(
-                "{first} and {file} use different conventions for nil reads or failures; set --nil-read and --failed"
-            ));
+            return Err(MergeError::Conventions(first, file));
         }
         if history.independent != merged.independent && !history.operations.is_empty() {
-            return Err(format!("only one of {first} and {file} uses [key value] tuples; set --keys"));
+            return Err(MergeError::Keys(first, file));
         }
         clear_final_marker(&mut history);
         let finest = TimeResolution(merged.account.thousandths.max(history.account.thousandths));
         for part in [&mut merged, &mut history] {
-            rescale(part, finest).ok_or_else(|| format!("the times of {first} and {file} have different units"))?;
+            rescale(part, finest).ok_or_else(|| MergeError::Units(first.clone(), file.clone()))?;
         }
         let mut next = taken.last().map_or(0, |last| last + 1);
         let mut numbers = std::collections::BTreeMap::new();
@@ -95,9 +117,9 @@ pub fn merge(histories: Vec<(String, Imported)>) -> Result<Imported, String> {
     });
     if let Some((process, moment)) = times.into_iter().find(|(_, moment)| moment.time_ns.is_none()) {
         let file = files.iter().find(|(_, processes)| processes.contains(&process)).map_or(&first, |(file, _)| file);
-        return Err(format!("{file}:{}: the operation has no timestamp, which merging requires", moment.line));
+        return Err(MergeError::NoTime(file.to_string(), moment.line));
     }
-    pairing::order_by_time(&mut merged).map_err(|error| format!("line {}: {}", error.line, error.message))?;
+    pairing::order_by_time(&mut merged).map_err(MergeError::Order)?;
     Ok(merged)
 }
 

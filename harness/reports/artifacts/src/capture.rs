@@ -3,23 +3,21 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
 
 use duress_core::history::{Host, Time};
 use duress_local::PROBE_PORT;
 use duress_report::diagram::Diagram;
 
-use crate::pcapng::Packets;
+use crate::pcapng::sent_frames;
 
 /// Adds the frames between `from` and `to` to the diagram. `started` is the run's start, in nanoseconds since the Unix
 /// epoch.
 pub(crate) fn draw(file: &Path, started: u64, from: Time, to: Time, diagram: &mut Diagram) -> std::io::Result<()> {
     let mut addresses: BTreeMap<[u8; 4], Host> = BTreeMap::new();
-    // Only frames inbound at the fabric were sent by a host; the others are forged.
-    for packet in Packets::new(BufReader::new(File::open(file)?))?.filter(|packet| packet.is_inbound) {
+    for packet in sent_frames(File::open(file)?)? {
         let Some(frame) = Frame::parse(&packet.data) else { continue };
-        addresses.insert(frame.from, packet.interface.into());
+        addresses.insert(frame.from, packet.host.into());
         let at = Time(packet.at.saturating_sub(started));
         if at > to {
             break;
@@ -29,7 +27,7 @@ pub(crate) fn draw(file: &Path, started: u64, from: Time, to: Time, diagram: &mu
         }
         if let (Some(source), Some(target)) = (addresses.get(&frame.from), addresses.get(&frame.to)) {
             diagram.sent(at, source, target, &frame.text);
-            if !packet.comment.starts_with("dropped") {
+            if !packet.is_dropped {
                 diagram.received(at, source, target, &frame.text);
             }
         }

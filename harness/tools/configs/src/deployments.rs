@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::Guarantee::{self, Durability, Failover};
 use crate::Impact::{Undetermined, Violates, Warning};
 use crate::accounting::Part;
+use crate::join::JoinError;
 use crate::launch::Workload;
 use crate::{Analysis, Product, availability, mongodb, mysql, postgresql};
 
@@ -15,13 +16,17 @@ const PEER_SETTINGS: [&str; 6] =
 impl Analysis {
     /// Joins the related servers of one input, and checks unrelated ones apart. Each deployment must provide the
     /// `selected` guarantees, or else its own default ones. With `only`, the result is the deployment of that server.
-    pub fn separate(analyses: Vec<Analysis>, selected: &[Guarantee], only: Option<&str>) -> Result<Analysis, String> {
+    pub fn separate(
+        analyses: Vec<Analysis>,
+        selected: &[Guarantee],
+        only: Option<&str>,
+    ) -> Result<Analysis, JoinError> {
         let names: BTreeSet<_> = analyses.iter().map(Analysis::name).collect();
         let mut groups = group(analyses);
         groups.retain(|group| only.is_none_or(|name| group.iter().any(|one| one.name() == name)));
         let mut all = groups.into_iter().map(Analysis::join).collect::<Result<Vec<_>, _>>()?;
         if all.len() <= 1 {
-            return all.pop().ok_or_else(|| format!("--server: expected one of {}", Vec::from_iter(names).join(", ")));
+            return all.pop().ok_or_else(|| JoinError::UnknownServer(Vec::from_iter(names)));
         }
         if !selected.is_empty() {
             all.iter_mut().for_each(|one| one.default_guarantees = selected.into());

@@ -13,10 +13,29 @@ use crate::{Analysis, Location, Member, Product, patroni, postgresql, sentinel};
 /// The limit on the files of one deployment, which are compared in pairs.
 const MAX_NODES: usize = 100;
 
+const USAGE: &str = "give one file per node of one product, or a redis.conf and a sentinel.conf";
+
+/// The configurations are not those of one deployment.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum JoinError {
+    #[error("no configuration was given")]
+    Empty,
+    #[error("more than {MAX_NODES} configurations were given")]
+    TooMany,
+    /// Two files, each with its product.
+    #[error("{} is for {}, but {} is for {}; {USAGE}", .0.0, .0.1.name(), .1.0, .1.1.name())]
+    Products((String, Product), (String, Product)),
+    #[error("{0} is given twice; {USAGE}")]
+    Duplicate(String),
+    /// The selected server is not among these.
+    #[error("--server: expected one of {}", .0.join(", "))]
+    UnknownServer(Vec<String>),
+}
+
 impl Analysis {
     /// Joins the analyses of one deployment's files: one per node, and for Redis also those of its Sentinels. Each
-    /// guarantee gets the worst status of any file. The error explains why the files do not belong together.
-    pub fn join(analyses: Vec<Analysis>) -> Result<Analysis, String> {
+    /// guarantee gets the worst status of any file.
+    pub fn join(analyses: Vec<Analysis>) -> Result<Analysis, JoinError> {
         let workloads: Vec<_> = analyses.iter().map(|one| one.launch.workload.clone()).collect();
         let mut joined = Analysis::join_settings(analyses)?;
         crate::deployments::check_replicas(&mut joined, &workloads);
@@ -24,9 +43,9 @@ impl Analysis {
         Ok(joined.finish(files))
     }
 
-    fn join_settings(mut analyses: Vec<Analysis>) -> Result<Analysis, String> {
+    fn join_settings(mut analyses: Vec<Analysis>) -> Result<Analysis, JoinError> {
         if analyses.len() <= 1 {
-            return analyses.pop().ok_or_else(|| "no configuration was given".into());
+            return analyses.pop().ok_or(JoinError::Empty);
         }
         analyses.sort_by_key(|one| one.product == Product::Sentinel);
         check_belonging(&analyses)?;
@@ -38,7 +57,7 @@ impl Analysis {
         let (servers, sentinels) = analyses.split_at(analyses.partition_point(|one| one.product != Product::Sentinel));
         let mut joined = match (merge(servers), merge(sentinels)) {
             (Some(server), Some(sentinel)) => with_sentinel(server, sentinel),
-            (server, sentinel) => server.or(sentinel).ok_or("no configuration was given")?,
+            (server, sentinel) => server.or(sentinel).ok_or(JoinError::Empty)?,
         };
         if joined.product == Product::Redis {
             access::check_deployment(&mut joined, servers, sentinels);
@@ -52,10 +71,9 @@ impl Analysis {
     }
 }
 
-fn check_belonging(analyses: &[Analysis]) -> Result<(), String> {
-    const USAGE: &str = "give one file per node of one product, or a redis.conf and a sentinel.conf";
+fn check_belonging(analyses: &[Analysis]) -> Result<(), JoinError> {
     if analyses.len() > MAX_NODES {
-        return Err(format!("more than {MAX_NODES} configurations were given"));
+        return Err(JoinError::TooMany);
     }
     let first = &analyses[0];
     let lines = |one: &Analysis| {
@@ -65,11 +83,11 @@ fn check_belonging(analyses: &[Analysis]) -> Result<(), String> {
     };
     for (index, one) in analyses.iter().enumerate() {
         if one.product != first.product && (first.product, one.product) != (Product::Redis, Product::Sentinel) {
-            let [first, other] = [first, one].map(|one| format!("{} is for {}", one.file_name(), one.product.name()));
-            return Err(format!("{first}, but {other}; {USAGE}"));
+            let [first, other] = [first, one].map(|one| (one.file_name().to_string(), one.product));
+            return Err(JoinError::Products(first, other));
         }
         if analyses[..index].iter().any(|earlier| earlier.files == one.files && lines(earlier) == lines(one)) {
-            return Err(format!("{} is given twice; {USAGE}", one.file_name()));
+            return Err(JoinError::Duplicate(one.file_name().to_string()));
         }
     }
     Ok(())

@@ -65,7 +65,10 @@ fn containers(dry_run: bool, report: &mut dyn FnMut(&str, CleanupOutcome)) {
         let description =
             format!("container {}, started by controller {}", leftover.container, leftover.controller.pid());
         let removed = if dry_run { Ok(()) } else { leftover.remove() };
-        report(&description, removed.map_or_else(CleanupOutcome::Failed, |()| CleanupOutcome::Undone));
+        report(
+            &description,
+            removed.map_or_else(|error| CleanupOutcome::Failed(error.to_string()), |()| CleanupOutcome::Undone),
+        );
     }
 }
 

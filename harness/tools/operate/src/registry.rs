@@ -50,11 +50,16 @@ mod path {
 /// The file that holds the name of the default cluster.
 const CONTEXT_FILE: &str = "chosen";
 
-/// Validates a cluster name, which must be usable as a path component.
-pub fn name(text: &str) -> Result<String, String> {
+/// A cluster name is not usable as a path component.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a cluster name must be 1 to 40 letters, digits, - and _")]
+pub struct InvalidName;
+
+/// Validates a cluster name.
+pub fn name(text: &str) -> Result<String, InvalidName> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     if text.is_empty() || text.len() > 40 || !text.chars().all(plain) {
-        return Err("a cluster name must be 1 to 40 letters, digits, - and _".into());
+        return Err(InvalidName);
     }
     Ok(text.into())
 }

@@ -137,7 +137,7 @@ impl ControlServer {
             ClusterRequest::Availability => json!(self.command(ControlRequest::Availability).await?),
             ClusterRequest::TimeoutScale => json!(self.command(ControlRequest::TimeoutScale).await?),
             ClusterRequest::Invoke { op, client: session_name, node, client_host } => {
-                assemble::validate_manual_op(&self.engine, &self.scenario, &op)?;
+                assemble::validate_manual_op(&self.engine, &self.scenario, &op).map_err(|error| error.to_string())?;
                 let (client, first) = self.scenario.route(client_host.as_ref(), node.as_ref())?;
                 if !op.is_probe() {
                     let at = self.command(ControlRequest::Elapsed).await?;

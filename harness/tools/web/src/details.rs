@@ -129,8 +129,8 @@ impl From<Finding> for Check {
 
 fn search(directory: &Path) -> Option<Details> {
     let text = read(directory, "hunt.json").or_else(|| read(directory, "validate.json"))?;
-    if let Err(summary) = versioned::require_known(text.as_bytes()) {
-        return Some(Details { summary, is_partial: true, ..Details::default() });
+    if let Err(later) = versioned::require_known(text.as_bytes()) {
+        return Some(Details { summary: later.to_string(), is_partial: true, ..Details::default() });
     }
     let search: Search = parse_upgraded(text.as_bytes(), migration::hunts::upgrade_results).ok()?;
     let first = search.findings.first().map(|finding| finding.summary.clone());

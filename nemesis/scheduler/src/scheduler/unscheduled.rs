@@ -155,11 +155,11 @@ impl FaultScheduler {
         commands
     }
 
-    /// Reports whether a fenced or exited node became ready after its restart.
-    pub fn restarted(&mut self, node: usize, readiness: Result<(), String>) -> Vec<FaultCommand> {
-        match readiness {
-            Ok(()) => self.end_outage(node, true, format!("{} responds", self.nodes[node])),
-            Err(why) => self.end_outage(node, false, why),
+    /// Reports the restart of a fenced or exited node. `failure` says why the node did not become ready.
+    pub fn restarted(&mut self, node: usize, failure: Option<String>) -> Vec<FaultCommand> {
+        match failure {
+            None => self.end_outage(node, true, format!("{} responds", self.nodes[node])),
+            Some(why) => self.end_outage(node, false, why),
         }
     }
 

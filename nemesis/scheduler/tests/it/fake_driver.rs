@@ -238,7 +238,7 @@ impl FakeDriver {
         let can_start = self.down.get(&node).is_none_or(BTreeSet::is_empty);
         if can_start {
             self.up[node] = true;
-            let commands = self.scheduler.restarted(node, Ok(()));
+            let commands = self.scheduler.restarted(node, None);
             self.execute_all(commands);
         }
         let commands = self.scheduler.settled(node);

@@ -75,6 +75,6 @@ pub use plan::{ClientPlan, clients, clients_with_ports, server};
 pub use redis::redis_command;
 #[cfg(not(feature = "redis"))]
 pub use server::redis_command;
-pub use server::{Server, redis_words};
+pub use server::{RedisReply, Server, redis_words};
 pub use sessions::MAX_PAGING_TIME;
 pub use unused::warnings;

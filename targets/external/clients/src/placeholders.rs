@@ -9,6 +9,11 @@ use duress_core::history::Host;
 use duress_core::plugin::Opts;
 use duress_core::text::shorten;
 
+/// A command or a template of the scenario is malformed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SyntaxError(pub(crate) String);
+
 /// Replaces every placeholder with the result of `resolve`.
 pub(crate) fn fill(text: &str, resolve: &mut dyn FnMut(&str) -> Result<String, String>) -> Result<String, String> {
     fill_in_context(text, &mut |name, _| resolve(name))
@@ -162,8 +167,8 @@ const KNOWN: &str = "{name}, {index}, {address}, {port}, {n1}, {nodes}, {others}
 
 impl NodePlaceholders<'_> {
     /// A text with its placeholders filled in.
-    pub fn fill(&self, text: &str) -> Result<String, String> {
-        fill(text, &mut |placeholder| self.resolve(placeholder))
+    pub fn fill(&self, text: &str) -> Result<String, SyntaxError> {
+        fill(text, &mut |placeholder| self.resolve(placeholder)).map_err(SyntaxError)
     }
 
     /// The placeholders of a text that outlives the node's process.
@@ -249,7 +254,7 @@ impl NodePlaceholders<'_> {
         };
         let directories = self.directories.map(|(data, files)| (moved(data), moved(files)));
         let directories = directories.as_ref().map(|(data, files)| (data.as_str(), files.as_str()));
-        NodePlaceholders { node, directories, ..self.lasting() }.fill(text)
+        NodePlaceholders { node, directories, ..self.lasting() }.fill(text).map_err(|error| error.to_string())
     }
 }
 
@@ -278,6 +283,7 @@ mod tests {
             addressing: Addressing::Numeric,
         }
         .fill(text)
+        .map_err(|error| error.to_string())
     }
 
     #[test]

@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 
 use crate::config::TlsOptions;
 use crate::net::Stream;
+use crate::placeholders::SyntaxError;
 use crate::tls::Tls;
 
 /// A port of a node, and how to connect to it. [`server`](crate::server()) derives it from a scenario.
@@ -41,16 +42,24 @@ impl Server {
     }
 }
 
+/// The reply of Redis to the command of a step, as text.
+pub enum RedisReply {
+    /// The command succeeded.
+    Value(String),
+    /// The server refused it.
+    Error(String),
+}
+
 /// Splits the Redis command of a step into words, as `redis-cli` does.
-pub fn redis_words(command: &str) -> Result<Vec<String>, String> {
+pub fn redis_words(command: &str) -> Result<Vec<String>, SyntaxError> {
     match cfg!(feature = "redis") {
-        true => crate::placeholders::words(command),
-        false => Err("this build does not include the `redis` client".into()),
+        true => crate::placeholders::words(command).map_err(SyntaxError),
+        false => Err(SyntaxError("this build does not include the `redis` client".into())),
     }
 }
 
 /// Always fails, because this build does not include the Redis client.
 #[cfg(not(feature = "redis"))]
-pub async fn redis_command(_: &Server, _: &[String]) -> io::Result<Result<String, String>> {
+pub async fn redis_command(_: &Server, _: &[String]) -> io::Result<RedisReply> {
     Err(io::ErrorKind::Unsupported.into())
 }

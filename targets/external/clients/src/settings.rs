@@ -8,7 +8,7 @@ use crate::placeholders::NodePlaceholders;
 pub type SettingResult<T> = Result<T, OptionError>;
 
 /// Attributes an error to the option at `path`, relative to `target`.
-pub fn at_option<T>(path: impl Into<String>, result: Result<T, String>) -> SettingResult<T> {
+pub fn at_option<T>(path: impl Into<String>, result: Result<T, impl std::fmt::Display>) -> SettingResult<T> {
     result.map_err(|message| {
         let path = path.into();
         OptionError::at(path.clone(), format!("target.{path}: {message}"))

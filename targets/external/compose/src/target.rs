@@ -6,6 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_adapter::AdapterError;
 use duress_adapter::{Administrator, ClientLauncher, ExitPolicy, MonitorLauncher, NodeLauncher};
 use duress_adapter::{HostAddresses, LogObserver, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_clients::clients_with_ports;
@@ -108,7 +109,7 @@ impl TargetAdapter for Compose {
 }
 
 impl NodeLauncher for Compose {
-    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String> {
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, AdapterError> {
         let mut layout = ComposeLayout::runnable(options)?;
         layout.release = if state.is_previous_release { Release::Previous } else { Release::Current };
         let node = &layout.nodes[placement.node];
@@ -175,7 +176,7 @@ impl NodeLauncher for Compose {
         ComposeLayout::runnable(options).ok()?.rollout()
     }
 
-    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, String> {
+    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, AdapterError> {
         let layout = ComposeLayout::runnable(options)?;
         storage::check_sources(&layout)?;
         Ok(specs::containers(&layout))
@@ -187,8 +188,8 @@ impl NodeLauncher for Compose {
 
     fn contained(&self, config: Json, image: Option<String>) -> String {
         let Some(image) = image else { return "the node has no image".into() };
-        let Err(error) = from_json::<Launch>(config).and_then(|launch| launch.run(&image));
-        error
+        let Err(error) = from_json::<Launch>(config).and_then(|launch| Ok(launch.run(&image)?));
+        error.to_string()
     }
 }
 
@@ -215,11 +216,11 @@ impl MonitorLauncher for Compose {
         Exec.observed_values(options)
     }
 
-    fn observer(&self, monitor: &Json) -> Result<Option<LogObserver>, String> {
+    fn observer(&self, monitor: &Json) -> Result<Option<LogObserver>, AdapterError> {
         Exec.observer(&from_json::<ReadinessWatch>(monitor.clone())?.monitor)
     }
 
-    fn run_monitor(&self, config: Json, control: UnixStream) -> Result<(), String> {
+    fn run_monitor(&self, config: Json, control: UnixStream) -> Result<(), AdapterError> {
         let mut watch: ReadinessWatch = from_json(config)?;
         let _registration =
             watch.wait_until_ready(&control).map_err(|e| format!("cannot watch {}: {e}", watch.node))?;
@@ -234,7 +235,7 @@ impl ClientLauncher for Compose {
         hosts: &HostAddresses<'_>,
         _serving: usize,
         workloads: &[WorkloadScope],
-    ) -> Result<Json, String> {
+    ) -> Result<Json, AdapterError> {
         let layout = ComposeLayout::runnable(options)?;
         let ports: Vec<u16> = layout.nodes.iter().map_while(|node| node.port).collect();
         let clients = has_client(options)
@@ -259,7 +260,7 @@ impl ClientLauncher for Compose {
         true
     }
 
-    fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), String> {
+    fn run_clients(&self, config: Json, control: UnixStream) -> Result<(), AdapterError> {
         let host: ClientHost = from_json(config)?;
         host.routes.apply().map_err(|e| format!("cannot add routes to the static addresses: {e}"))?;
         let addresses = File::open("/etc/hosts").map_err(|e| format!("cannot open /etc/hosts: {e}"))?;
@@ -279,7 +280,7 @@ impl Administrator for Compose {
         Exec.final_checks(options)
     }
 
-    fn step(&self, options: &Opts, placement: &NodePlacement<'_>, request: &StepRequest) -> Result<Json, String> {
+    fn step(&self, options: &Opts, placement: &NodePlacement<'_>, request: &StepRequest) -> Result<Json, AdapterError> {
         let layout = ComposeLayout::runnable(options)?;
         let hosts = names::advertised(&layout, placement.hosts.nodes);
         let runner = || {
@@ -302,8 +303,8 @@ impl Administrator for Compose {
         })
     }
 
-    fn run_step(&self, config: Json, control: UnixStream) -> Result<(), String> {
-        from_json::<ServiceStep>(config)?.run(control).map_err(|e| e.to_string())
+    fn run_step(&self, config: Json, control: UnixStream) -> Result<(), AdapterError> {
+        Ok(from_json::<ServiceStep>(config)?.run(control)?)
     }
 }
 
@@ -328,12 +329,12 @@ impl ProgramAdapter for Compose {
     }
 }
 
-fn to_json(value: impl Serialize) -> Result<Json, String> {
-    serde_json::to_value(value).map_err(|e| e.to_string())
+fn to_json(value: impl Serialize) -> Result<Json, AdapterError> {
+    Ok(serde_json::to_value(value)?)
 }
 
-fn from_json<T: serde::de::DeserializeOwned>(json: Json) -> Result<T, String> {
-    serde_json::from_value(json).map_err(|e| e.to_string())
+fn from_json<T: serde::de::DeserializeOwned>(json: Json) -> Result<T, AdapterError> {
+    Ok(serde_json::from_value(json)?)
 }
 
 /// How a node shows that it is ready, if it has no health check.
@@ -355,13 +356,13 @@ fn placeholders<'a>(layout: &'a ComposeLayout, nodes: &'a [(Host, Ipv4Addr)], no
 }
 
 /// How the role of a serving node is observed.
-fn role(layout: &ComposeLayout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Result<Option<RoleProbe>, String> {
+fn role(layout: &ComposeLayout, nodes: &[(Host, Ipv4Addr)], node: usize) -> Result<Option<RoleProbe>, AdapterError> {
     let options = &layout.options;
     let own = &layout.nodes[node];
     let placeholders = placeholders(layout, nodes, node);
     let role_options = options.group("role").filter(|_| own.serves);
-    role_options
+    Ok(role_options
         .map(|role_options| duress_process::role(&placeholders, options, role_options))
         .transpose()
-        .map_err(|problem| problem.message)
+        .map_err(|problem| problem.message)?)
 }

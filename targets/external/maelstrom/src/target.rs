@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_adapter::AdapterError;
 use duress_adapter::{Administrator, ClientLauncher, ExitPolicy, MonitorLauncher, NodeLauncher};
 use duress_adapter::{HostAddresses, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_clients::placeholders::{Addressing, NodePlaceholders};
@@ -193,7 +194,7 @@ fn addresses(hosts: &HostAddresses<'_>) -> Vec<Ipv4Addr> {
 
 impl NodeLauncher for Maelstrom {
     /// A shell connects the pipes and then executes the program.
-    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, _: &NodeState) -> Result<Program, String> {
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, _: &NodeState) -> Result<Program, AdapterError> {
         let nodes = placement.hosts.nodes;
         let placeholders = NodePlaceholders {
             nodes,
@@ -231,7 +232,7 @@ impl NodeLauncher for Maelstrom {
             args: shell.into_iter().map(Into::into).chain(command.into_iter().map(Into::into)).collect(),
             env: variables.map(|(name, text)| (name.into(), text.into())).collect(),
             working_dir: placement.data.to_path_buf(),
-            monitor: serde_json::to_value(relay).map_err(|e| e.to_string())?,
+            monitor: serde_json::to_value(relay)?,
             stop: Signal::SIGTERM as i32,
             stops_within: Duration::from_secs(10),
             contained: None,
@@ -246,9 +247,9 @@ impl ExitPolicy for Maelstrom {
 }
 
 impl MonitorLauncher for Maelstrom {
-    fn run_monitor(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        let relay = serde_json::from_value(config).map_err(|e| e.to_string())?;
-        relay::run(relay, control).map_err(|e| e.to_string())
+    fn run_monitor(&self, config: serde_json::Value, control: UnixStream) -> Result<(), AdapterError> {
+        let relay = serde_json::from_value(config)?;
+        Ok(relay::run(relay, control)?)
     }
 }
 
@@ -259,7 +260,7 @@ impl ClientLauncher for Maelstrom {
         hosts: &HostAddresses<'_>,
         _: usize,
         _: &[WorkloadScope],
-    ) -> Result<serde_json::Value, String> {
+    ) -> Result<serde_json::Value, AdapterError> {
         let clients = ClientConfig {
             names: names(options).map_err(|problem| problem.message)?,
             hosts: addresses(hosts),
@@ -268,12 +269,12 @@ impl ClientLauncher for Maelstrom {
             latency: Latency::from_options(options),
             strict: options.flag("strict"),
         };
-        serde_json::to_value(clients).map_err(|e| e.to_string())
+        Ok(serde_json::to_value(clients)?)
     }
 
-    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        let clients = serde_json::from_value(config).map_err(|e| e.to_string())?;
-        client::run(clients, control).map_err(|e| e.to_string())
+    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), AdapterError> {
+        let clients = serde_json::from_value(config)?;
+        Ok(client::run(clients, control)?)
     }
 }
 

@@ -101,10 +101,8 @@ pub(crate) fn call(
         (true, None, None, None, _) => {
             Err(OptionError::at(path, format!("target.{path} has no command")).suggest(choices))
         }
-        (_, None, _, _, Some(_)) => at_option(at("body"), Err("only an `http` request has a body".into())),
-        (false, None, None, None, _) if port(step).is_some() => {
-            at_option(at("port"), Err("a command has no port".into()))
-        }
+        (_, None, _, _, Some(_)) => at_option(at("body"), Err("only an `http` request has a body")),
+        (false, None, None, None, _) if port(step).is_some() => at_option(at("port"), Err("a command has no port")),
         (false, None, None, None, _) => Ok(Call::Command(command)),
         (true, None, None, Some(line), _) => {
             // The value of a placeholder stays one word.
@@ -114,7 +112,7 @@ pub(crate) fn call(
         }
         (true, Some(line), None, None, body) => {
             let Some((method, path)) = line.split_once(' ').filter(|(_, path)| path.starts_with('/')) else {
-                return at_option(at("http"), Err("expected a method and a path, as in `POST /compact`".into()));
+                return at_option(at("http"), Err("expected a method and a path, as in `POST /compact`"));
             };
             let body = body.unwrap_or_default();
             at_option(at("http"), http_request(method, path, &body))?;
@@ -169,7 +167,7 @@ pub fn plan_step(
         if final_checks(options).iter().any(|check| check.name == *name && check.compares));
     let expanded = |words: &[String]| {
         let words: Result<_, _> = words.iter().map(|word| placeholders.fill(word)).collect();
-        words.map_err(|message| OptionError::new(&[], message))
+        words.map_err(|error| OptionError::new(&[], error.to_string()))
     };
     let (call, pattern) = if let Step::Inline(words) = &request.step {
         (Call::Command(expanded(words)?), None)
@@ -181,7 +179,9 @@ pub fn plan_step(
         (Call::Test(vec![format!("{}/{file}", duress_logs::assertions::TEMPLATES)]), None)
     } else {
         let (path, step) = declaration(options, &request.step)?;
-        let pattern = step.maybe_text("match").map(|text| output_pattern(&placeholders.fill(text)?));
+        let pattern = step
+            .maybe_text("match")
+            .map(|text| output_pattern(&placeholders.fill(text).map_err(|error| error.to_string())?));
         let pattern = at_option(format!("{path}.match"), pattern.transpose())?;
         let pattern = pattern.map(|pattern| pattern.to_string());
         if request.step == Step::List && pattern.is_none() {

@@ -5,6 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use duress_adapter::AdapterError;
 use duress_adapter::{Administrator, ClientLauncher, ExitPolicy, MonitorLauncher, NodeLauncher};
 use duress_adapter::{HostAddresses, MonitorReport, NodePlacement, Program, ProgramAdapter, TargetAdapter};
 use duress_core::history::commands::CommandKind;
@@ -59,13 +60,13 @@ impl TargetAdapter for Host {
 }
 
 /// Blocks until the controller closes a control channel.
-fn wait_for_close(mut control: &UnixStream) -> Result<(), String> {
-    io::copy(&mut control, &mut io::sink()).map(drop).map_err(|e| e.to_string())
+fn wait_for_close(mut control: &UnixStream) -> Result<(), AdapterError> {
+    Ok(io::copy(&mut control, &mut io::sink()).map(drop)?)
 }
 
 impl NodeLauncher for Host {
     /// The node's process is the harness's own, so that the test is the only program that faults and gdb see.
-    fn node(&self, _: &Opts, placement: &NodePlacement<'_>, _: &NodeState) -> Result<Program, String> {
+    fn node(&self, _: &Opts, placement: &NodePlacement<'_>, _: &NodeState) -> Result<Program, AdapterError> {
         Ok(Program {
             program: PathBuf::new(),
             args: Vec::new(),
@@ -96,25 +97,25 @@ impl MonitorLauncher for Host {
         false
     }
 
-    fn run_monitor(&self, _: Json, mut control: UnixStream) -> Result<(), String> {
-        let ready = json_frame(&MonitorReport::Ready).map_err(|e| e.to_string())?;
-        io::Write::write_all(&mut control, &ready).map_err(|e| e.to_string())?;
+    fn run_monitor(&self, _: Json, mut control: UnixStream) -> Result<(), AdapterError> {
+        let ready = json_frame(&MonitorReport::Ready)?;
+        io::Write::write_all(&mut control, &ready)?;
         wait_for_close(&control)
     }
 }
 
 impl ClientLauncher for Host {
-    fn clients(&self, _: &Opts, _: &HostAddresses<'_>, _: usize, _: &[WorkloadScope]) -> Result<Json, String> {
+    fn clients(&self, _: &Opts, _: &HostAddresses<'_>, _: usize, _: &[WorkloadScope]) -> Result<Json, AdapterError> {
         Ok(Json::Null)
     }
 
-    fn run_clients(&self, _: Json, control: UnixStream) -> Result<(), String> {
+    fn run_clients(&self, _: Json, control: UnixStream) -> Result<(), AdapterError> {
         wait_for_close(&control)
     }
 }
 
 impl Administrator for Host {
-    fn step(&self, options: &Opts, _: &NodePlacement<'_>, request: &StepRequest) -> Result<Json, String> {
+    fn step(&self, options: &Opts, _: &NodePlacement<'_>, request: &StepRequest) -> Result<Json, AdapterError> {
         let Step::SingleTest { words, directory } = &request.step else {
             return Err("a host runs only the command of the workload `tests`".into());
         };
@@ -122,16 +123,16 @@ impl Administrator for Host {
         let environment =
             options.pairs("environment").iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
         let runner = StepRunner { call, pattern: None, compares: false, environment, timeout: request.timeout };
-        serde_json::to_value((runner, directory)).map_err(|e| e.to_string())
+        Ok(serde_json::to_value((runner, directory))?)
     }
 
-    fn run_step(&self, config: Json, control: UnixStream) -> Result<(), String> {
-        let (runner, directory): (StepRunner, PathBuf) = serde_json::from_value(config).map_err(|e| e.to_string())?;
+    fn run_step(&self, config: Json, control: UnixStream) -> Result<(), AdapterError> {
+        let (runner, directory): (StepRunner, PathBuf) = serde_json::from_value(config)?;
         let result = runner.run(control, &|command| {
             command.current_dir(&directory).env("PWD", &directory);
             Ok(())
         });
-        result.map_err(|e| e.to_string())
+        Ok(result?)
     }
 }
 

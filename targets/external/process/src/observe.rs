@@ -190,7 +190,7 @@ fn values(entry: &Opts, path: &str) -> SettingResult<Vec<SmolStr>> {
         (None, pointers @ [_, ..]) => {
             let checked = pointers.iter().map(|(name, pointer)| match pointer.is_empty() || pointer.starts_with('/') {
                 true => Ok(name.clone()),
-                false => at_option(at(&format!("values.{name}")), Err("expected a JSON pointer, as in `/a/b`".into())),
+                false => at_option(at(&format!("values.{name}")), Err("expected a JSON pointer, as in `/a/b`")),
             });
             checked.collect()
         }

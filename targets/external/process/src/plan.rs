@@ -222,9 +222,9 @@ pub(crate) fn node(placeholders: &NodePlaceholders<'_>, options: &Opts, state: &
     };
     if let Some(name) = &state.variant {
         let path = format!("variants.{name}");
-        let variant = at_option(&path, admin::entry(options, "variants", name).ok_or("no such variant".into()))?;
+        let variant = at_option(&path, admin::entry(options, "variants", name).ok_or("no such variant"))?;
         if !is_file_name(name) {
-            return at_option(path, Err("a variant's name may have letters, digits, `-`, `_` and `.`".into()));
+            return at_option(path, Err("a variant's name may have letters, digits, `-`, `_` and `.`"));
         }
         if !variant.words("command").is_empty() {
             plan.command = expand_list(placeholders, variant, "command", &format!("{path}.command"))?;
@@ -368,7 +368,7 @@ const MAX_TEMPLATE_BYTES: u64 = 1 << 20;
 /// Returns a template's file name and its content, expanded for this node. The content is empty if the options do not
 /// belong to a scenario yet.
 fn from_template(placeholders: &NodePlaceholders<'_>, template: &str) -> Result<(String, String), String> {
-    let path = placeholders.fill(template)?;
+    let path = placeholders.fill(template).map_err(|error| error.to_string())?;
     if !Path::new(placeholders.here).is_absolute() {
         return Ok((path.rsplit('/').next().unwrap_or_default().to_string(), String::new()));
     }

@@ -9,6 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use duress_clients::RedisReply;
 use duress_clients::Server;
 use duress_core::plugin::admin::{StepResult, StepStatus};
 use duress_core::text::shorten;
@@ -97,8 +98,8 @@ impl Call {
                     Err(why) => finished(StepStatus::NoReply, "failed", String::new(), &why.to_string()),
                 },
                 Call::Redis { server, words } => match duress_clients::redis_command(server, words).await {
-                    Ok(Ok(reply)) => finished(StepStatus::Succeeded, "succeeded", reply, ""),
-                    Ok(Err(error)) => finished(StepStatus::Failed, "failed", String::new(), &error),
+                    Ok(RedisReply::Value(reply)) => finished(StepStatus::Succeeded, "succeeded", reply, ""),
+                    Ok(RedisReply::Error(error)) => finished(StepStatus::Failed, "failed", String::new(), &error),
                     Err(e) => {
                         StepResult::new(StepStatus::NoReply, format!("got no reply from {}: {e}", server.address))
                     }

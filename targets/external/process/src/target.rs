@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use duress_adapter::AdapterError;
 use duress_adapter::{Administrator, ClientLauncher, ExitPolicy, MonitorLauncher, NodeLauncher};
 use duress_adapter::{
     HostAddresses, LogObserver, NodePlacement, Program, ProgramAdapter, ScenarioTemplate, TargetAdapter,
@@ -141,7 +142,7 @@ impl TargetAdapter for Exec {
 }
 
 impl NodeLauncher for Exec {
-    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String> {
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, AdapterError> {
         let folder = placement.data.parent().unwrap_or(placement.data);
         let (data, files) = directories(options, placement, state);
         let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, state, (&data, &files));
@@ -162,7 +163,7 @@ impl NodeLauncher for Exec {
             args: argv.map(Into::into).collect(),
             env: environment.into_iter().map(|(name, text)| (name.into(), text.into())).collect(),
             working_dir: placement.data.to_path_buf(),
-            monitor: serde_json::to_value(monitor).map_err(|e| e.to_string())?,
+            monitor: serde_json::to_value(monitor)?,
             stop: node.stop.0,
             stops_within: node.stop.1,
             contained: None,
@@ -176,7 +177,7 @@ impl NodeLauncher for Exec {
         !has_images && programs.any(|program| !program.list("prepare").is_empty() && program.words("after").is_empty())
     }
 
-    fn preparation(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Option<Program>, String> {
+    fn preparation(&self, options: &Opts, placement: &NodePlacement<'_>) -> Result<Option<Program>, AdapterError> {
         let state = initial_state(options, placement.hosts.nodes);
         let folder = placement.data.parent().unwrap_or(placement.data);
         let (data, files) = directories(options, placement, &state);
@@ -205,8 +206,8 @@ impl NodeLauncher for Exec {
         plan::root(own) == Some(true)
     }
 
-    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, String> {
-        images::of_nodes(options).map_err(|problem| problem.message)
+    fn containers(&self, options: &Opts) -> Result<Vec<ContainerSpec>, AdapterError> {
+        Ok(images::of_nodes(options).map_err(|problem| problem.message)?)
     }
 }
 
@@ -226,17 +227,17 @@ impl MonitorLauncher for Exec {
         observe::names(options)
     }
 
-    fn observer(&self, monitor: &serde_json::Value) -> Result<Option<LogObserver>, String> {
-        let monitor: NodeMonitor = serde_json::from_value(monitor.clone()).map_err(|e| e.to_string())?;
-        monitor.observer().map(Some).map_err(|e| e.to_string())
+    fn observer(&self, monitor: &serde_json::Value) -> Result<Option<LogObserver>, AdapterError> {
+        let monitor: NodeMonitor = serde_json::from_value(monitor.clone())?;
+        Ok(monitor.observer().map(Some)?)
     }
 
     fn monitor_needs_host(&self, monitor: &serde_json::Value) -> bool {
         serde_json::from_value::<NodeMonitor>(monitor.clone()).ok().is_none_or(|monitor| monitor.needs_host())
     }
 
-    fn run_monitor(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        monitor::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control).map_err(|e| e.to_string())
+    fn run_monitor(&self, config: serde_json::Value, control: UnixStream) -> Result<(), AdapterError> {
+        Ok(monitor::run(serde_json::from_value(config)?, control)?)
     }
 }
 
@@ -251,25 +252,24 @@ impl ClientLauncher for Exec {
         hosts: &HostAddresses<'_>,
         _serving: usize,
         workloads: &[WorkloadScope],
-    ) -> Result<serde_json::Value, String> {
+    ) -> Result<serde_json::Value, AdapterError> {
         if !has_client(options) {
             return Ok(serde_json::Value::Null);
         }
         let mut clients = duress_clients::clients(options, hosts.nodes).map_err(|problem| problem.message)?;
         clients.workloads = workloads.into();
-        serde_json::to_value(clients).map_err(|e| e.to_string())
+        Ok(serde_json::to_value(clients)?)
     }
 
     fn tests_client(&self, options: &Opts) -> bool {
         tests_client(options)
     }
 
-    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
+    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), AdapterError> {
         if config.is_null() {
-            return io::copy(&mut &control, &mut io::sink()).map(drop).map_err(|e| e.to_string());
+            return Ok(io::copy(&mut &control, &mut io::sink()).map(drop)?);
         }
-        duress_clients::run(serde_json::from_value(config).map_err(|e| e.to_string())?, control)
-            .map_err(|e| e.to_string())
+        Ok(duress_clients::run(serde_json::from_value(config)?, control)?)
     }
 }
 
@@ -291,24 +291,24 @@ impl Administrator for Exec {
         options: &Opts,
         placement: &NodePlacement<'_>,
         request: &StepRequest,
-    ) -> Result<serde_json::Value, String> {
+    ) -> Result<serde_json::Value, AdapterError> {
         let state = &request.state;
         let (data, files) = directories(options, placement, state);
         let placeholders = plan::placeholders(placement.hosts.nodes, placement.node, options, state, (&data, &files));
         let node = plan_node(&placeholders, options, state, placement)?;
         let mut runner = admin::plan_step(&placeholders, options, request).map_err(|problem| problem.message)?;
         if matches!(request.step, Step::ClientTest(_)) {
-            return serde_json::to_value(runner).map_err(|e| e.to_string());
+            return Ok(serde_json::to_value(runner)?);
         } else if let Call::Command(command) | Call::Test(command) = &mut runner.call {
             *command = launch::as_node_user(&node, command);
         }
         runner.environment = node.environment;
-        serde_json::to_value(runner).map_err(|e| e.to_string())
+        Ok(serde_json::to_value(runner)?)
     }
 
-    fn run_step(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String> {
-        let runner: StepRunner = serde_json::from_value(config).map_err(|e| e.to_string())?;
-        runner.run(control, &|_| Ok(())).map_err(|e| e.to_string())
+    fn run_step(&self, config: serde_json::Value, control: UnixStream) -> Result<(), AdapterError> {
+        let runner: StepRunner = serde_json::from_value(config)?;
+        Ok(runner.run(control, &|_| Ok(()))?)
     }
 }
 
@@ -346,7 +346,7 @@ fn plan_node(
     options: &Opts,
     state: &NodeState,
     placement: &NodePlacement<'_>,
-) -> Result<plan::NodePlan, String> {
+) -> Result<plan::NodePlan, AdapterError> {
     let mut node = plan::node(placeholders, options, state).map_err(|problem| problem.message)?;
     if !placement.is_root {
         // The host already starts the programs as the ordinary user who runs Duress.

@@ -6,6 +6,7 @@ use std::time::Instant;
 use duress_checker_api::{Checker, Examiner, Report, Run, Settings};
 use duress_core::history::{Event, EventKind};
 use duress_engine::simulation::simulator;
+use duress_hunt::WorkerError;
 use duress_hunt::guided::{CaseFormat, Recipe};
 use duress_hunt::{
     Capabilities, Case, CaseRunner, Control, Example, ExecutedOp, Executor, Finding, HuntProgress, Machines, Observer,
@@ -111,7 +112,7 @@ impl Observer for Repeater {
 }
 
 impl Worker for RepeatingWorker<'_> {
-    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
+    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, WorkerError> {
         let results = self.inner.execute(task, control)?;
         let histories = std::mem::take(&mut *self.histories.0.lock().unwrap());
         assert_eq!(results.len(), histories.len());

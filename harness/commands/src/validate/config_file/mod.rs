@@ -102,14 +102,13 @@ pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure>
     if let Some(name) = selected.iter().find(|name| !run && guarantees.iter().all(|one| one.id() != *name)) {
         return Err(Failure::Usage(format!("--guarantee {name} has no static rules; add --run")));
     }
-    let analysis = combine(&args.file, analyses, &guarantees).map_err(|message| Failure::Usage(printable(&message)))?;
+    let analysis = combine(&args.file, analyses, &guarantees)?;
     let path = analysis.files.first().unwrap_or(path);
     let patch = Patch::new(&analysis, if guarantees.is_empty() { &analysis.default_guarantees } else { &guarantees });
     if let Some(file) = diff {
         // The included files are known only now.
         output::check(&[PATCH.at(file)], &Vec::from_iter(analysis.files.iter().map(PathBuf::as_path)))?;
-        write_diff(file, patch.as_ref(), &inputs)
-            .map_err(|message| Failure::Usage(printable(&format!("--patch: {message}"))))?;
+        write_diff(file, patch.as_ref(), &inputs)?;
     }
     let outcome = ConfigAssessment::new(path, &analysis, &guarantees);
     let json = args.scenario_args.json;
@@ -147,13 +146,13 @@ pub(super) fn validate(args: &ValidateArgs) -> Result<Option<ExitCode>, Failure>
 }
 
 /// Asks the installed servers, and joins the configurations that belong together.
-fn combine(args: &FileArgs, mut analyses: Vec<Analysis>, guarantees: &[Guarantee]) -> Result<Analysis, String> {
+fn combine(args: &FileArgs, mut analyses: Vec<Analysis>, guarantees: &[Guarantee]) -> Result<Analysis, Failure> {
     let servers = InstalledServers::new(Programs::from_environment());
     analyses.iter_mut().for_each(|analysis| servers.ask(analysis));
     let mut analysis =
         match args.companions.is_empty() || args.server.is_some() || Analysis::may_be_unrelated(&analyses) {
-            true => Analysis::separate(analyses, guarantees, args.server.as_deref())?,
-            false => Analysis::join(analyses)?,
+            true => Analysis::separate(analyses, guarantees, args.server.as_deref()).map_err(unusable)?,
+            false => Analysis::join(analyses).map_err(unusable)?,
         };
     analysis.trust(&args.trust);
     for name in args.trust.iter().filter(|name| !analysis.trusted.contains(*name)) {
@@ -161,15 +160,22 @@ fn combine(args: &FileArgs, mut analyses: Vec<Analysis>, guarantees: &[Guarantee
     }
     if args.run && !analysis.deployments.is_empty() {
         let names: Vec<_> = analysis.deployments.iter().map(Analysis::name).collect();
-        return Err(format!("--run tests one deployment; add --server with one of: {}", names.join(", ")));
+        return Err(unusable(format!("--run tests one deployment; add --server with one of: {}", names.join(", "))));
     }
     Ok(analysis)
 }
 
 /// Without edits the file is empty, so that an earlier diff cannot be taken for this one.
-fn write_diff(file: &Path, patch: Option<&Patch>, inputs: &[Input]) -> Result<(), String> {
-    let diff = patch.map_or(Ok(String::new()), |patch| patch.diff(inputs))?;
-    report_files::write(file, &diff).map_err(|error| format!("cannot write {}: {error}", file.display()))
+fn write_diff(file: &Path, patch: Option<&Patch>, inputs: &[Input]) -> Result<(), Failure> {
+    let diff = patch.map_or(Ok(String::new()), |patch| patch.diff(inputs));
+    let diff = diff.map_err(|error| unusable(format!("--patch: {error}")))?;
+    report_files::write(file, &diff)
+        .map_err(|error| unusable(format!("--patch: cannot write {}: {error}", file.display())))
+}
+
+/// A usage error whose message may quote the input.
+fn unusable(error: impl std::fmt::Display) -> Failure {
+    Failure::Usage(printable(&error.to_string()))
 }
 
 fn input(path: &Path, args: &FileArgs, is_first: bool) -> Result<Input, Failure> {

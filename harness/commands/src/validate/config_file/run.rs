@@ -131,10 +131,12 @@ fn deploy(args: &ValidateArgs, analysis: &Analysis) -> Result<Deployment, Failur
     let parse = |text: &String| text.parse().map_err(|_| Failure::Usage(format!("--nodes {text}: expected a number")));
     let nodes = args.scenario_args.nodes.as_ref().map(parse).transpose()?;
     let programs = InstalledServers::new(Programs::from_environment()).into_programs(analysis);
-    sandbox::deploy(analysis, nodes, &programs.map_err(Failure::Infrastructure)?).map_err(|error| match error {
-        DeployError::Unsupported(message) => Failure::Usage(printable(&message)),
-        DeployError::NotInstalled { .. } => Failure::Infrastructure(error.to_string()),
-    })
+    sandbox::deploy(analysis, nodes, &programs.map_err(|error| Failure::Infrastructure(error.to_string()))?).map_err(
+        |error| match error {
+            DeployError::Unsupported(message) => Failure::Usage(printable(&message)),
+            DeployError::NotInstalled { .. } => Failure::Infrastructure(error.to_string()),
+        },
+    )
 }
 
 fn check_backend(name: &str, plan: &TestPlan<'_>) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use duress_deploy_api::Network;
 use nix::errno::Errno;
 
 use crate::DeployError;
-use crate::netlink::{NetlinkBatch, VethEnd, acknowledgements};
+use crate::netlink::{NetlinkBatch, VethEnd, acknowledged_errno};
 use crate::sandbox::{GO, namespaces};
 
 /// A preflight step.
@@ -201,5 +201,5 @@ fn rtnetlink_request(request: &[u8]) -> i32 {
     if length < 0 {
         return Errno::last_raw();
     }
-    acknowledgements(&reply[..length as usize]).next().unwrap_or(libc::EIO)
+    acknowledged_errno(&reply[..length as usize])
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use duress_agent::LaunchError;
 use duress_agent::broker;
 use duress_agent::command::env_setting;
 use duress_agent::executable::ExecutableBundle;
@@ -20,7 +21,7 @@ pub(super) struct Kernel {
 
 impl Kernel {
     /// Finds the configured kernel, or else the newest readable one.
-    pub(super) fn find() -> Result<Kernel, String> {
+    pub(super) fn find() -> Result<Kernel, LaunchError> {
         let hint =
             format!("install a kernel (Debian: linux-image-cloud-amd64), or set {KERNEL_VARIABLE}=/boot/vmlinuz-…");
         let named = env_setting(KERNEL_VARIABLE).map(PathBuf::from);
@@ -37,7 +38,9 @@ impl Kernel {
         let modules = root.join("lib/modules").join(version);
         match modules.join("modules.dep").is_file() {
             true => Ok(Kernel { image, modules }),
-            false => Err(format!("the kernel {} has no modules in {}; {hint}", image.display(), modules.display())),
+            false => {
+                Err(format!("the kernel {} has no modules in {}; {hint}", image.display(), modules.display()).into())
+            }
         }
     }
 
@@ -48,7 +51,7 @@ impl Kernel {
     }
 
     /// The module files to load, in dependency order. Unlisted modules are assumed to be built in.
-    fn required_modules(&self, disk_modules: &[&str]) -> Result<Vec<PathBuf>, String> {
+    fn required_modules(&self, disk_modules: &[&str]) -> Result<Vec<PathBuf>, LaunchError> {
         let list = fs::read_to_string(self.modules.join("modules.dep")).map_err(|e| e.to_string())?;
         let mut files: Vec<PathBuf> = Vec::new();
         for name in BASE_MODULES.iter().chain(disk_modules) {
@@ -88,7 +91,7 @@ pub(super) enum RootFileSystem {
 impl RootFileSystem {
     /// Builds the root file system, including `disk_modules`. It is cached in the broker's directory for the lifetime
     /// of this process.
-    pub(super) fn build(kernel: &Kernel, disk_modules: &[&str]) -> Result<RootFileSystem, String> {
+    pub(super) fn build(kernel: &Kernel, disk_modules: &[&str]) -> Result<RootFileSystem, LaunchError> {
         static MAKING: Mutex<()> = Mutex::new(());
         let _making = MAKING.lock();
         let tree = broker::own_directory().map_err(|e| e.to_string())?.join(format!("root-{}", disk_modules.len()));
@@ -113,7 +116,7 @@ impl RootFileSystem {
 /// A path and the file's content, or `None` for a directory.
 type Entry = (String, Option<Vec<u8>>);
 
-fn entries(kernel: &Kernel, disk_modules: &[&str]) -> Result<Vec<Entry>, String> {
+fn entries(kernel: &Kernel, disk_modules: &[&str]) -> Result<Vec<Entry>, LaunchError> {
     let folder = &INSTALL_DIR[1..];
     let modules = &MODULES[1..];
     let mut all =

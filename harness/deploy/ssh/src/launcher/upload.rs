@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
 
+use duress_agent::LaunchError;
 use duress_agent::command::{capture_output, run_with_input};
 use duress_agent::executable::{ExecutableBundle, PROGRAM, THIS_PROGRAM};
 use duress_agent::now;
@@ -23,17 +24,23 @@ type OnceMap<K, T> = Mutex<BTreeMap<K, Arc<OnceLock<Result<T, String>>>>>;
 fn once<K: Ord + Clone, T: Clone>(
     all: &OnceMap<K, T>,
     key: K,
-    make: impl FnOnce() -> Result<T, String>,
-) -> Result<T, String> {
+    make: impl FnOnce() -> Result<T, LaunchError>,
+) -> Result<T, LaunchError> {
     let cell = all.lock().entry(key.clone()).or_default().clone();
-    cell.get_or_init(|| make().inspect_err(|_| drop(all.lock().remove(&key)))).clone()
+    let make_shared = || {
+        make().map_err(|error| {
+            all.lock().remove(&key);
+            error.to_string()
+        })
+    };
+    Ok(cell.get_or_init(make_shared).clone()?)
 }
 
 /// Ensures that the program is on a host, and returns its directory. With `run`, the copy is private to that run.
 ///
 /// # Errors
 /// The reason and a remedy, if the upload fails.
-pub(super) fn ensure_installed(destination: &str, run: Option<i64>) -> Result<String, String> {
+pub(super) fn ensure_installed(destination: &str, run: Option<i64>) -> Result<String, LaunchError> {
     static FOLDERS: OnceMap<(String, Option<i64>), String> = Mutex::new(BTreeMap::new());
     static PROGRAMS: OnceMap<String, Arc<(String, ExecutableBundle)>> = Mutex::new(BTreeMap::new());
     once(&FOLDERS, (destination.into(), run), || {
@@ -43,7 +50,7 @@ pub(super) fn ensure_installed(destination: &str, run: Option<i64>) -> Result<St
         let kind = values("duress processor ").find(is_word).ok_or("cannot determine the host's CPU architecture")?;
         let nowhere = "none of TMPDIR, /var/tmp and the home directory is writable and allows execution";
         let prefix = values("duress place ").next().ok_or(nowhere)?;
-        let read = || ExecutableBundle::for_architecture(kind).map(|program| Arc::new((program.hash(), program)));
+        let read = || Ok(ExecutableBundle::for_architecture(kind).map(|program| Arc::new((program.hash(), program)))?);
         let (hash, program) = &*once(&PROGRAMS, kind.into(), read)?;
         // Two destinations may be one host.
         let folder = if run.is_some() { format!("{prefix}{hash}-{}", now()) } else { format!("{prefix}{hash}") };
@@ -55,7 +62,7 @@ pub(super) fn ensure_installed(destination: &str, run: Option<i64>) -> Result<St
 }
 
 /// Uploads the program, and verifies that it runs and has the same version.
-fn upload(destination: &str, folder: &str, program: &ExecutableBundle) -> Result<(), String> {
+fn upload(destination: &str, folder: &str, program: &ExecutableBundle) -> Result<(), LaunchError> {
     // Uploads may race. The loser just moves its copy into the existing directory, which is harmless.
     let new = format!("{folder}.{}", now());
     let line = format!(
@@ -76,7 +83,8 @@ fn upload(destination: &str, folder: &str, program: &ExecutableBundle) -> Result
     Err(format!(
         "the controller is version {version}, but the uploaded agent reports {remote:?}; build a matching one with \
      `cargo xtask dist`"
-    ))
+    )
+    .into())
 }
 
 #[cfg(test)]
@@ -87,7 +95,7 @@ mod tests {
     fn only_failures_are_retried() {
         let all = OnceMap::default();
         assert!(once(&all, "host", || Err("it is down".into())).is_err());
-        assert_eq!(once(&all, "host", || Ok(1)), Ok(1));
-        assert_eq!(once(&all, "host", || Ok(2)), Ok(1));
+        assert_eq!(once(&all, "host", || Ok(1)).unwrap(), 1);
+        assert_eq!(once(&all, "host", || Ok(2)).unwrap(), 1);
     }
 }

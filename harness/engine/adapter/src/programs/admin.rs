@@ -5,6 +5,7 @@ use std::os::unix::net::UnixStream;
 use duress_core::plugin::Opts;
 use duress_core::plugin::admin::{ActionPlan, FinalCheckPlan, MembershipPlan, StepRequest};
 
+use super::AdapterError;
 use super::NodePlacement;
 
 const NO_STEPS: &str = "this target does not support actions";
@@ -36,7 +37,7 @@ pub trait Administrator {
         _options: &Opts,
         _placement: &NodePlacement<'_>,
         _request: &StepRequest,
-    ) -> Result<serde_json::Value, String> {
+    ) -> Result<serde_json::Value, AdapterError> {
         Err(NO_STEPS.into())
     }
 
@@ -44,7 +45,7 @@ pub trait Administrator {
     ///
     /// # Errors
     /// If the result cannot be sent.
-    fn run_step(&self, _config: serde_json::Value, _control: UnixStream) -> Result<(), String> {
+    fn run_step(&self, _config: serde_json::Value, _control: UnixStream) -> Result<(), AdapterError> {
         Err(NO_STEPS.into())
     }
 }

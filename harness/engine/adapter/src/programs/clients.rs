@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use duress_core::plugin::{Opts, WorkloadScope};
 
+use super::AdapterError;
 use super::HostAddresses;
 
 /// Configures and runs the client hosts.
@@ -20,7 +21,7 @@ pub trait ClientLauncher {
         hosts: &HostAddresses<'_>,
         serving: usize,
         workloads: &[WorkloadScope],
-    ) -> Result<serde_json::Value, String>;
+    ) -> Result<serde_json::Value, AdapterError>;
 
     /// Whether the adapter's processes on client hosts start as root, to change the routes and names there. They must give
     /// that up before they start a program of the user.
@@ -42,5 +43,5 @@ pub trait ClientLauncher {
     ///
     /// # Errors
     /// If the clients cannot run.
-    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String>;
+    fn run_clients(&self, config: serde_json::Value, control: UnixStream) -> Result<(), AdapterError>;
 }

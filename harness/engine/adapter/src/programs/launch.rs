@@ -5,6 +5,7 @@ use duress_core::plugin::Opts;
 use duress_core::plugin::admin::{NodeState, Prerequisite, Rollout};
 use duress_deploy_api::container::ContainerSpec;
 
+use super::AdapterError;
 use super::{NodePlacement, Program};
 
 /// Starts the nodes.
@@ -13,7 +14,7 @@ pub trait NodeLauncher {
     ///
     /// # Errors
     /// If the files cannot be created.
-    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, String>;
+    fn node(&self, options: &Opts, placement: &NodePlacement<'_>, state: &NodeState) -> Result<Program, AdapterError>;
 
     /// Whether a node's processes run as root even if an ordinary user starts Duress.
     fn needs_root(&self, _options: &Opts, _node: &Host) -> bool {
@@ -30,7 +31,7 @@ pub trait NodeLauncher {
     ///
     /// # Errors
     /// If the files cannot be created.
-    fn preparation(&self, _options: &Opts, _placement: &NodePlacement<'_>) -> Result<Option<Program>, String> {
+    fn preparation(&self, _options: &Opts, _placement: &NodePlacement<'_>) -> Result<Option<Program>, AdapterError> {
         Ok(None)
     }
 
@@ -43,7 +44,7 @@ pub trait NodeLauncher {
     ///
     /// # Errors
     /// If the options do not determine the containers.
-    fn containers(&self, _options: &Opts) -> Result<Vec<ContainerSpec>, String> {
+    fn containers(&self, _options: &Opts) -> Result<Vec<ContainerSpec>, AdapterError> {
         Ok(Vec::new())
     }
 

@@ -7,6 +7,8 @@ use duress_core::history::{Fact, NodeReport};
 use duress_core::plugin::Opts;
 use serde::{Deserialize, Serialize};
 
+use super::AdapterError;
+
 /// Observes the readiness, the roles and the values of the nodes.
 pub trait MonitorLauncher {
     /// The names of the values that the nodes' observers record.
@@ -18,7 +20,7 @@ pub trait MonitorLauncher {
     ///
     /// # Errors
     /// If the configuration is invalid.
-    fn observer(&self, _monitor: &serde_json::Value) -> Result<Option<LogObserver>, String> {
+    fn observer(&self, _monitor: &serde_json::Value) -> Result<Option<LogObserver>, AdapterError> {
         Ok(None)
     }
 
@@ -32,7 +34,7 @@ pub trait MonitorLauncher {
     ///
     /// # Errors
     /// If the monitor cannot run.
-    fn run_monitor(&self, config: serde_json::Value, control: UnixStream) -> Result<(), String>;
+    fn run_monitor(&self, config: serde_json::Value, control: UnixStream) -> Result<(), AdapterError>;
 }
 
 /// A node monitor's report about its node.

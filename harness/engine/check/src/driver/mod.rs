@@ -162,7 +162,7 @@ fn check_inferred(
     };
     let guess = match guess {
         Ok(guess) => guess.with_settings(settings),
-        Err(message) => return check_known_prefix(history, settings, timer).ok_or(Error::Usage(message)),
+        Err(message) => return check_known_prefix(history, settings, timer).ok_or(Error::Usage(message.to_string())),
     };
     applicable::require_obeyed(&guess.models, settings)?;
     let models: Vec<Model> = guess.models.iter().copied().map(Model::built_in).collect();

@@ -76,7 +76,12 @@ pub fn minimize(history: &Imported, options: &MinimizeOptions) -> Result<Minimiz
 fn choose_model(history: &Imported, options: &MinimizeOptions) -> Result<(Model, Verdict), Error> {
     let candidates = match &options.model {
         Some(model) => vec![model.clone()],
-        None => ModelInference::infer(history).map_err(Error::Usage)?.models.into_iter().map(Model::built_in).collect(),
+        None => ModelInference::infer(history)
+            .map_err(|error| Error::Usage(error.to_string()))?
+            .models
+            .into_iter()
+            .map(Model::built_in)
+            .collect(),
     };
     let mut first = None;
     for model in candidates {

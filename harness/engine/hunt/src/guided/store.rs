@@ -40,6 +40,14 @@ struct Line {
     schedule: Vec<TimedRow>,
 }
 
+/// A line of a file of cases is malformed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {problem}")]
+pub struct CaseError {
+    line: usize,
+    problem: String,
+}
+
 /// Writes and reads the cases of one hunt.
 #[derive(Clone)]
 pub struct CaseFormat<'a> {
@@ -117,11 +125,11 @@ impl<'a> CaseFormat<'a> {
     ///
     /// # Errors
     /// The line number and the problem, if a line is malformed.
-    pub fn read(&self, text: &str, max: usize) -> Result<(Vec<Arc<Recipe>>, usize), String> {
+    pub fn read(&self, text: &str, max: usize) -> Result<(Vec<Arc<Recipe>>, usize), CaseError> {
         let mut recipes = Vec::new();
         let mut foreign = 0;
         for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
-            match self.read_line(line).map_err(|problem| format!("line {number}: {problem}"))? {
+            match self.read_line(line).map_err(|problem| CaseError { line: number, problem })? {
                 Some(_) if recipes.len() == max => break,
                 Some(recipe) => recipes.push(recipe),
                 None => foreign += 1,

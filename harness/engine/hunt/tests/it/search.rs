@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use duress_checker_api::{Class, Verdict};
+use duress_hunt::WorkerError;
 use duress_hunt::guided::{CaseFormat, Feature, Moment, Recipe};
 use duress_hunt::{
     Capabilities, Control, Example, Executor, FailedCheck, Finding, HuntProgress, Observer, Origin, ProcessCounts,
@@ -101,7 +102,7 @@ impl Executor for Table {
 }
 
 impl Worker for &Table {
-    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
+    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, WorkerError> {
         let recipe = |seed| Arc::new(Recipe::new(seed, Duration::from_secs(1), Vec::new()));
         let origin =
             if let Task::Run(origin) = task { origin.clone() } else { Origin::Derived(recipe(control.seed.0)) };

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use duress_checker_api::{Class, Verdict};
 use duress_deploy_api::{Backend, FaultFamily};
 use duress_fault::Kind;
+use duress_hunt::WorkerError;
 use duress_hunt::checklist::{Checklist, Experiment};
 use duress_hunt::guided::{CaseFormat, Recipe};
 use duress_hunt::{
@@ -243,7 +244,7 @@ fn runaway(origin: Origin, was_compared: bool) -> RunResult {
 }
 
 impl Worker for &ProgramExecutor<'_> {
-    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, String> {
+    fn execute(&mut self, task: &Task, control: &Control<'_>) -> Result<Vec<RunResult>, WorkerError> {
         let derived = |recipe: Recipe| Origin::Derived(Arc::new(recipe));
         let run = |origin: Origin| Vec::from_iter(self.run(origin, control));
         let results = match task {
@@ -254,7 +255,7 @@ impl Worker for &ProgramExecutor<'_> {
             Task::Fresh(_) => run(self.informed(control).map_or(Origin::Seed(control.seed.0), derived)),
             Task::Branch(_) => unreachable!("processes have no snapshots"),
         };
-        lock(&self.opened().1.misconfigured).as_ref().map_or(Ok(results), |failure| Err(failure.to_string()))
+        lock(&self.opened().1.misconfigured).as_ref().map_or(Ok(results), |failure| Err(failure.to_string().into()))
     }
 }
 

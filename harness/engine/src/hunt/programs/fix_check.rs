@@ -169,6 +169,7 @@ impl FixCheck<'_> {
     fn report(&self, findings: &Findings, violations: Vec<Finding>, began: Instant) -> FixReport {
         let rate = self.reproduction().rate.filter(|rate| rate.runs_for_a_fix().is_some());
         let answer = FixAnswer::of(findings, rate);
+        tracing::debug!(?answer, ?rate, passed = findings.clean, needed = findings.needed, "checked a fix");
         let (summary, remedy) = match self.goal {
             Goal::Answer => describe_answer(answer, findings, (self.scenario, &self.anomaly), rate),
             Goal::Search => describe_search(findings, &self.anomaly),

@@ -10,6 +10,7 @@ use duress_fault::{ProgramEvent, TimedFault, Trigger};
 use duress_hunt::Rate;
 use duress_hunt::{Anomaly, FailedCheck, Neighbour, Property, remove_known};
 use duress_scenario::{Faults, Scenario};
+use tracing::debug;
 
 use super::outcome::RunOutcome;
 use super::pin::{schedule, whole_millis};
@@ -117,6 +118,7 @@ impl Neighbourhood {
 
     pub(super) fn classify(&self, scenario: &Scenario, outcome: &RunOutcome) -> Sample {
         if outcome.showing(&self.anomaly).is_some() {
+            debug!("the run has the repro's violation");
             return Sample::Shown;
         }
         let mut others = outcome.failed.clone();
@@ -125,19 +127,27 @@ impl Neighbourhood {
             // More load than the user has asked for could be the cause of a failure to recover.
             let has_more_load = scenario.workload != self.scenario.workload;
             others.retain(|check| !has_more_load || check.class != Class::Unavailable);
+            debug!(counted = others.len(), has_more_load, "the run has other violations");
             return if others.is_empty() { Sample::Undecided } else { Sample::Other(others) };
         }
         let Some(reached) = outcome.situation.as_ref().filter(|_| outcome.is_complete()) else {
+            debug!("the run does not count: it is incomplete");
             return Sample::Undecided;
         };
         let missing = self.situation.missing_from(reached);
         if !missing.is_empty() {
+            debug!(faults = ?missing, "the run does not count: faults did not strike as recorded");
             return Sample::Missed(missing);
         }
         // A run with a known finding is not `undecided`, whatever it lacks.
         let has_gap = outcome.undecided.is_some() || (outcome.has_unmet && !outcome.failed.is_empty());
         let lacks_input = outcome.unchecked_invariants.contains(&self.anomaly.signature);
-        if has_gap || lacks_input { Sample::Undecided } else { Sample::Clean }
+        if has_gap || lacks_input {
+            debug!(has_gap, lacks_input, "the run does not count: it has no verdict");
+            return Sample::Undecided;
+        }
+        debug!("the run counts: it reached the situation and passed");
+        Sample::Clean
     }
 
     /// Adds a run of the program with the bug to a rate.

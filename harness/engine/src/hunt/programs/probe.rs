@@ -207,6 +207,7 @@ impl Progress<'_> {
     }
 
     fn record(&mut self, aim: Option<usize>, scenario: Scenario, outcome: RunOutcome) {
+        let _span = tracing::debug_span!("nearby", run = self.findings.runs, seed = scenario.seed, aim).entered();
         let nearby = &self.aims[aim.unwrap_or(0)].nearby;
         let findings = &mut self.findings;
         let sample = nearby.classify(&scenario, &outcome);

@@ -164,7 +164,7 @@ impl ActiveRun<'_> {
     pub(crate) fn node_settled(&mut self, node: u16, healthy: bool) {
         let index = usize::from(node);
         if healthy && self.s.nodes[index].up() {
-            let commands = self.s.scheduler.restarted(index, Ok(()));
+            let commands = self.s.scheduler.restarted(index, None);
             self.execute_commands(commands);
         }
         let commands = self.s.scheduler.settled(index);

@@ -26,6 +26,7 @@ use crate::{
 /// # Errors
 /// If the program cannot be started and traced, or the trace cannot be written.
 pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::Result<Report> {
+    let _span = tracing::debug_span!("simulation", seed = config.seed).entered();
     let mut cx = Context::new(&mut config)?;
     let mut rules = Rules::default();
     subsystems.push(Box::new(Builtin));
@@ -51,6 +52,7 @@ pub fn run(mut config: Config, mut subsystems: Vec<Box<dyn Subsystem>>) -> io::R
     let cx = &mut supervisor.cx;
     // A subsystem may abort while it finishes.
     let end = cx.end.take().filter(|_| !matches!(end, End::Aborted(_))).unwrap_or(end);
+    tracing::debug!(now = cx.now(), is_aborted = matches!(end, End::Aborted(_)), "the simulation has ended");
     cx.kill_all();
     cx.trace.flush()?;
     let duress_kernel::Trace { hash: stop_hash, shim_calls, .. } = cx.kernel.trace;

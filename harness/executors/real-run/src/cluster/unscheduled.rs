@@ -27,7 +27,7 @@ impl Cluster {
         }
         // The node may have exited again meanwhile, which is a separate fault.
         self.scheduler.notify(|scheduler, _| match scheduler.outage(node) == Some(fault) {
-            true => scheduler.restarted(node, readiness),
+            true => scheduler.restarted(node, readiness.err()),
             false => Vec::new(),
         });
         Ok(())
@@ -41,7 +41,7 @@ impl Cluster {
             // A halted node becomes ready even on a broken disk, until it uses the disk.
             self.scheduler.notify(|scheduler, _| match scheduler.is_halted(node) {
                 true => Vec::new(),
-                false => scheduler.restarted(node, Ok(())),
+                false => scheduler.restarted(node, None),
             });
         }
     }

@@ -86,14 +86,8 @@ fn hanging_indent(line: &str, width: usize) -> usize {
     let mut gap = 0;
     let mut first = None;
     let mut last = 0;
-    let mut escape = false;
-    for c in line.chars() {
-        // Colour codes (ESC [ … m) have no width.
-        escape |= c == '\x1b';
-        if escape {
-            escape = c != 'm';
-            continue;
-        }
+    // Colour codes have no width.
+    for c in anstream::adapter::strip_str(line).flat_map(str::chars) {
         if c == ' ' {
             gap += 1;
         } else {

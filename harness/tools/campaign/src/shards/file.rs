@@ -80,7 +80,9 @@ impl ShardFile {
         if let Some(difference) = other_shard.or_else(|| self.inputs.change_since(&stored.inputs)) {
             return Err(self.unresumable(&difference));
         }
-        FileRecorder::of(&self.engine).resume(stored.files.clone()).map_err(|change| self.unresumable(&change))?;
+        FileRecorder::of(&self.engine)
+            .resume(stored.files.clone())
+            .map_err(|change| self.unresumable(&change.to_string()))?;
         Ok(Some(stored))
     }
 

@@ -50,7 +50,7 @@ pub fn merge(files: &[PathBuf]) -> Result<Merged, Failure> {
         let other_count = (shard.count() != merged.count)
             .then(|| format!("the number of shards is {} instead of {}", shard.count(), merged.count));
         let difference = other_count.or_else(|| inputs.difference(&merged.inputs));
-        if let Some(difference) = difference.or_else(|| used.merge(files).err()) {
+        if let Some(difference) = difference.or_else(|| used.merge(files).err().map(|differ| differ.to_string())) {
             return Err(invalid(format!("not a shard of the same command as {}: {difference}", first.display())));
         }
         if let Some(earlier) = seen.insert(shard.index(), file) {

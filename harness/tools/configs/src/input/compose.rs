@@ -44,7 +44,7 @@ fn size(node: Option<&Node>) -> Option<Size> {
 fn words(node: Option<&Node>) -> Result<Vec<Line>, Error> {
     let Some(node) = node else { return Ok(Vec::new()) };
     let Some(text) = node.as_text() else { return Ok(node.items().iter().map(line).collect()) };
-    let (words, _) = shell_words::split(text).map_err(|message| Error::new(&at(node), message))?;
+    let (words, _) = shell_words::split(text).map_err(|error| Error::new(&at(node), error.to_string()))?;
     Ok(words.into_iter().map(|word| (at(node), word)).collect())
 }
 

@@ -34,14 +34,27 @@ fn concerns(edit: &Edit, server: &Analysis) -> bool {
     }
 }
 
+/// The edits have no safe textual form.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DiffError {
+    #[error("the input has changed")]
+    Changed,
+    #[error("a listing is not a file that the server reads; apply the printed steps")]
+    Listing,
+    #[error("cannot write `{text}` into {}; make that edit yourself", file.display())]
+    Edit { text: String, file: std::path::PathBuf },
+    #[error("the server would refuse the edited text; make the edits yourself")]
+    Refused,
+}
+
 impl Patch {
-    /// The edits as a diff for `patch -p1` and `git apply`. The error names an edit that has no safe textual form.
-    pub fn diff(&self, inputs: &[Input]) -> Result<String, String> {
+    /// The edits as a diff for `patch -p1` and `git apply`.
+    pub fn diff(&self, inputs: &[Input]) -> Result<String, DiffError> {
         let mut overlay = Overlay::new();
         let mut variable_files = Vec::new();
-        let first = read_all(inputs, &overlay).ok_or("the input has changed")?;
+        let first = read_all(inputs, &overlay).ok_or(DiffError::Changed)?;
         if first.iter().any(|server| server.launch.is_running) {
-            return Err("a listing is not a file that the server reads; apply the printed steps".into());
+            return Err(DiffError::Listing);
         }
         // An addition moves the lines below it.
         let mut edits: Vec<&Edit> = self.edits.iter().collect();
@@ -51,17 +64,16 @@ impl Patch {
             a.line.or(b.line).is_none() && (&a.file, &a.additions, &a.section) == (&b.file, &b.additions, &b.section)
         }) {
             let edit = step[0];
-            let failed =
-                || format!("cannot write `{}` into {}; make that edit yourself", edit.text, edit.file.display());
+            let failed = || DiffError::Edit { text: edit.text.clone(), file: edit.file.to_path_buf() };
             let is_right = |((first, old), new): ((&Analysis, &Analysis), &Analysis)| {
-                let is_edited = |key: &str| {
+                let is_set = |key: &str| {
                     step.iter().any(|edit| edit.key == key && new.value(key) == Some(edit.remedy.canonical()))
                 };
                 old.settings
                     .keys()
                     .chain(new.settings.keys())
-                    .all(|key| old.value(key) == new.value(key) || is_edited(key))
-                    && step.iter().all(|edit| !concerns(edit, first) || is_edited(&edit.key))
+                    .all(|key| old.value(key) == new.value(key) || is_set(key))
+                    && step.iter().all(|edit| !concerns(edit, first) || is_set(&edit.key))
                     && crate::unread(old).is_some() == crate::unread(new).is_some()
             };
             let mut after = None;
@@ -78,11 +90,11 @@ impl Patch {
             before = after.filter(|_| !matches!(edit.additions, Additions::Variable(_))).ok_or_else(failed)?;
         }
         if before.iter().zip(&first).any(|(new, old)| new.rejected() && !old.rejected()) {
-            return Err("the server would refuse the edited text; make the edits yourself".into());
+            return Err(DiffError::Refused);
         }
         let mut diff = String::new();
         for (path, new) in &overlay {
-            let old = original(inputs, path).ok_or("the input has changed")?;
+            let old = original(inputs, path).ok_or(DiffError::Changed)?;
             let mut context = CONTEXT_LINES;
             while context > 0 && variable_files.contains(path) && shows_credential(&unified(path, &old, new, context)) {
                 context -= 1;

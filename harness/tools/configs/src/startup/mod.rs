@@ -38,6 +38,11 @@ const MAX_TOTAL_TIME: Duration = Duration::from_secs(300);
 /// The limit on a quoted line of a server's output.
 const MAX_QUOTED_CHARS: usize = 200;
 
+/// The release that a configuration deploys is not installed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the input deploys {0}, which is not installed; add its programs to PATH")]
+pub struct MissingRelease(String);
+
 /// The installed servers.
 pub struct InstalledServers {
     programs: Programs,
@@ -147,14 +152,15 @@ impl InstalledServers {
         InstalledServers { programs, clusters: RefCell::default(), deadline: Instant::now() + MAX_TOTAL_TIME }
     }
 
-    /// The programs that run a configuration. The error says that the release which it deploys is not installed.
-    pub fn into_programs(mut self, analysis: &Analysis) -> Result<Programs, String> {
+    /// The programs that run a configuration.
+    pub fn into_programs(mut self, analysis: &Analysis) -> Result<Programs, MissingRelease> {
         let product = analysis.product;
         let names = steps(analysis.product).0;
         let server = match analysis.launch.release {
-            Some(release) => Some(Server::of_release(&self.programs, product, names, release).ok_or_else(|| {
-                format!("the input deploys {release}, which is not installed; add its programs to PATH")
-            })?),
+            Some(release) => Some(
+                Server::of_release(&self.programs, product, names, release)
+                    .ok_or_else(|| MissingRelease(release.to_string()))?,
+            ),
             None if Fork::of(product).is_empty() => None,
             // The settings may need one of several installed releases.
             None => {

@@ -20,6 +20,7 @@ use crate::endpoint::Endpoint;
 use crate::failure::{Failure, Redirect};
 use crate::net::{self, Stream};
 use crate::outcome::Success;
+use crate::placeholders::SyntaxError;
 use crate::pointers::{Fields, Invalid, pointer};
 use crate::server::Server;
 use crate::sessions::Session;
@@ -29,8 +30,8 @@ use crate::template::{json_content, render, sample};
 const PROBE: &str = r#"{"count": "probe"}"#;
 
 /// Validates a MongoDB command in JSON.
-pub fn check_mongodb_command(command: &str) -> Result<(), String> {
-    Command::parse(command).map(drop)
+pub fn check_mongodb_command(command: &str) -> Result<(), SyntaxError> {
+    Command::parse(command).map(drop).map_err(SyntaxError)
 }
 
 /// Sends one command to a MongoDB server, and returns its successful reply as JSON. The caller bounds the time.
@@ -54,7 +55,7 @@ impl Template {
     pub(crate) fn parse(options: &Opts, invalid: Invalid<'_>) -> Result<Template, OptionError> {
         let command = options.maybe_text("command").ok_or_else(|| invalid("command", "a value is required".into()))?;
         render(command, &sample(), &json_content)
-            .and_then(|text| check_mongodb_command(&text))
+            .and_then(|text| Command::parse(&text).map(drop))
             .map_err(|reason| invalid("command", reason))?;
         let value = pointer(options, "value", invalid)?;
         let fields = Fields::parse(options, invalid)?;

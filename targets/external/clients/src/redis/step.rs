@@ -6,12 +6,13 @@ use duress_core::history::Value;
 
 use super::resp::{Connection, Reply};
 use crate::Server;
+use crate::server::RedisReply;
 
-/// Sends one command, and returns the reply as text or the server's error. The caller bounds the time.
-pub async fn redis_command(server: &Server, words: &[String]) -> io::Result<Result<String, String>> {
+/// Sends one command. The caller bounds the time.
+pub async fn redis_command(server: &Server, words: &[String]) -> io::Result<RedisReply> {
     Ok(match Connection(server.stream().await?).request(words).await? {
-        Reply::Value(value) => Ok(text(&value)),
-        error => Err(error.to_string()),
+        Reply::Value(value) => RedisReply::Value(text(&value)),
+        error => RedisReply::Error(error.to_string()),
     })
 }
 

@@ -129,7 +129,7 @@ fn a_stored_project_with_an_unsupported_key_stays_readable_but_does_not_run() {
     fixture.options.set("file", Value::Text("services: {db: {image: x, ports: [1], ipc: host}}\n".into())).unwrap();
     let options = fixture.resolved().unwrap();
     assert_eq!(ComposeLayout::from_options(&options).unwrap().nodes.len(), 1);
-    assert!(Compose.containers(&options).unwrap_err().contains("services.db.ipc"));
+    assert!(Compose.containers(&options).unwrap_err().to_string().contains("services.db.ipc"));
 }
 
 /// The expected services are those that `docker compose config --services` prints.

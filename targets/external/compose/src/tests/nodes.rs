@@ -196,7 +196,13 @@ secrets: {key: {environment: KEY}}";
 
     let missing =
         Fixture::from_text("services: {a: {image: x, ports: [1], volumes: [{type: bind, source: no, target: /a}]}}");
-    assert!(Compose.containers(&missing.resolved().unwrap()).unwrap_err().starts_with("services.a: cannot mount"));
+    assert!(
+        Compose
+            .containers(&missing.resolved().unwrap())
+            .unwrap_err()
+            .to_string()
+            .starts_with("services.a: cannot mount")
+    );
 }
 
 #[test]

@@ -25,7 +25,7 @@ const DRY_RUN: &str = "PATH=$PATH:/usr/sbin:/sbin nft --check 'add table inet du
 
 /// The reason why a host cannot create the table, if any. `shell` must execute its last argument on that host.
 pub fn packet_filter_error(shell: &mut Command) -> Option<String> {
-    let output = run_with_input(shell.arg("sh"), DRY_RUN.as_bytes()).err()?;
+    let output = run_with_input(shell.arg("sh"), DRY_RUN.as_bytes()).err()?.to_string();
     // Other errors, such as an unreachable host, say nothing about nftables.
     let line = output.lines().find(|line| line.contains("nft") || line.contains("Error"))?;
     let advice = match line {

@@ -42,6 +42,13 @@ impl Context {
         }
         let id = self.thread(tid)?.id;
         let release = self.now() + hold;
+        tracing::debug!(
+            now = self.now(),
+            tid,
+            address = format_args!("{:#x}", registers.rip),
+            hold,
+            "preempted a thread"
+        );
         self.trap_thread(tid, release);
         self.kernel.thread_mut(id).demoted_until = release + hold;
         self.enqueue(tid);

@@ -47,6 +47,7 @@ impl Context {
     /// Sends a signal to a process.
     pub fn signal(&mut self, pid: Pid, signal: i32) {
         if let Some(pid) = self.pid(pid) {
+            tracing::debug!(now = self.now(), pid, signal, "signalled a process");
             self.stop_threads(pid);
             sys::kill(pid, kernel_signal(signal));
             self.apply_signal(pid, None, signal);

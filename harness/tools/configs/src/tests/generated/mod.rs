@@ -148,7 +148,7 @@ impl Oracle {
         if is_live {
             self.compare(&patch.patched, &after).map_err(|problem| format!("after the live steps, {problem}"))?;
         }
-        let diff = patch.diff(&[input()])?;
+        let diff = patch.diff(&[input()]).map_err(|error| error.to_string())?;
         fs::write(files.path().join("diff"), &diff).unwrap();
         let applied = Command::new("patch")
             .args(["--binary", "-p1", "-d/", "-i"])
