@@ -1,5 +1,6 @@
 //! The top-level command line and its subcommands.
 
+mod brief;
 mod groups;
 
 use std::path::{Path, PathBuf};
@@ -102,6 +103,16 @@ pub(crate) fn parse() -> Result<Cli, clap::Error> {
     let mut command = command();
     let matches = command.try_get_matches_from_mut(std::env::args_os())?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
+}
+
+/// Prints the help that the command line has asked for, or its error.
+pub(crate) fn print_help_or_error(error: &clap::Error) -> std::io::Result<()> {
+    if error.kind() == clap::error::ErrorKind::DisplayHelp
+        && let Some(mut command) = brief::requested(command(), std::env::args_os().skip(1))
+    {
+        return command.print_help();
+    }
+    error.print()
 }
 
 /// Recognizes the command line of a process that a run starts many times. Building clap's commands would take a third

@@ -35,7 +35,7 @@ pub fn main(registry: Registry, pages: &'static [(&'static str, &'static str)], 
             return ExitCode::from(exit::USAGE);
         }
         Err(error) => {
-            let _ = error.print();
+            let _ = cli::print_help_or_error(&error);
             return ExitCode::from(if error.use_stderr() { exit::USAGE } else { 0 });
         }
     };

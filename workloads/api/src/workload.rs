@@ -22,11 +22,11 @@ pub trait Workload: duress_core::plugin::Workload {
     fn generator(&self, options: &Opts, size: &WorkloadSize, seed: Seed) -> Box<dyn Generator>;
 
     /// The default checkers.
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>>;
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>>;
 
     /// The default checkers for a target with these properties.
-    fn judges_of(&self, options: &Opts, _facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
-        self.judges(options)
+    fn checkers_for(&self, options: &Opts, _facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
+        self.checkers(options)
     }
 
     /// The functions that store data. A run is valid only if one of them succeeds.
@@ -111,11 +111,11 @@ impl ConfiguredWorkload {
 
     /// The default checkers.
     pub fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        self.workload.judges(&self.options)
+        self.workload.checkers(&self.options)
     }
 
     /// The default checkers for a target with these properties.
     pub fn checkers_for(&self, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
-        self.workload.judges_of(&self.options, facts)
+        self.workload.checkers_for(&self.options, facts)
     }
 }

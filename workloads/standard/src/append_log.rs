@@ -55,7 +55,7 @@ impl Workload for AppendLogWorkload {
         Box::new(Keyed::new(logs, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         checkers_named(&["append-log"])
     }
 }

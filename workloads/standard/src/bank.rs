@@ -59,7 +59,7 @@ impl Workload for BankWorkload {
         Box::new(Bank { accounts, max_amount, mix, seed, nodes: size.nodes, begun: vec![0; size.concurrency] })
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         checkers_named(&["bank-overdraft", "bank-bounds"])
     }
 }

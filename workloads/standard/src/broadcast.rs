@@ -43,14 +43,14 @@ impl Workload for BroadcastWorkload {
         Box::new(Broadcast { seed, nodes: size.nodes, invoked: vec![0; size.concurrency], next_element: 0 })
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
-        self.judges_of(options, &TargetFacts::default())
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        self.checkers_for(options, &TargetFacts::default())
     }
 
     /// `set-full` looks at the order of reads, not at the node that served them. The checkers of `set` add that every
     /// node has every element in the end.
-    fn judges_of(&self, options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
-        set::SetWorkload.judges_of(options, facts).into_iter().chain(checkers_named(&["set-full"])).collect()
+    fn checkers_for(&self, options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
+        set::SetWorkload.checkers_for(options, facts).into_iter().chain(checkers_named(&["set-full"])).collect()
     }
 }
 

@@ -175,7 +175,7 @@ impl Workload for CommandWorkload {
     }
 
     /// The engine adds the `commands` checker, whatever checkers the scenario lists.
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         Vec::new()
     }
 }

@@ -50,7 +50,7 @@ impl Workload for ConsensusWorkload {
         Box::new(Keyed::new(Proposals { values }, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         checkers_named(&["consensus"])
     }
 }

@@ -57,7 +57,7 @@ impl Workload for CounterWorkload {
         Box::new(Keyed::new(counters, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         checkers_named(&["counter"])
     }
 }

@@ -43,7 +43,7 @@ impl Workload for EchoWorkload {
         Box::new(Messages(vec![0; size.concurrency]))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         checkers_named(&["echo"])
     }
 }

@@ -46,7 +46,7 @@ impl Workload for IdleWorkload {
         Box::new(Idle { end: size.time })
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         Vec::new()
     }
 }

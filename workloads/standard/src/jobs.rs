@@ -131,7 +131,7 @@ impl Workload for JobWorkload {
         })
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         let is_jobs = *self == JobWorkload::Jobs;
         let guarantee = if is_jobs { options.choice("guarantee") } else { "exactly-once" };
         vec![Box::new(JobsChecker {

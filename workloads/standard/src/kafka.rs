@@ -79,7 +79,7 @@ impl Workload for KafkaWorkload {
         })
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         let mut checkers = checkers_named(&["kafka"]);
         checkers.push(Box::new(KafkaReadBack { retain: options.flag("retain") }));
         checkers

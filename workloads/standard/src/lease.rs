@@ -101,7 +101,7 @@ impl Workload for LeaseWorkload {
         Box::new(Leases { lease, hold: options.duration("hold"), attaches, nodes: size.nodes, owners })
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(checker::LeaseChecker)]
     }
 

@@ -125,11 +125,11 @@ impl Workload for LockWorkload {
         Box::new(Lock::new(LockOptions::from_opts(options), size.concurrency, seed))
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
-        self.judges_of(options, &TargetFacts::default())
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        self.checkers_for(options, &TargetFacts::default())
     }
 
-    fn judges_of(&self, options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
+    fn checkers_for(&self, options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(MutualExclusion { fencing: options.flag("fencing"), regrants: facts.regrants })]
     }
 

@@ -60,7 +60,7 @@ impl Workload for MultiRegisterWorkload {
         Box::new(Keyed::new(groups, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         checkers_named(&["multi-register"])
     }
 }

@@ -164,7 +164,7 @@ impl Workload for RegisterWorkload {
         Box::new(Keyed::new(Registers { options, readers, deletes }, keys, ops_per_key, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Linearizable::default())]
     }
 

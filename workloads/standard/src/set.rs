@@ -40,12 +40,12 @@ impl Workload for SetWorkload {
         Box::new(Set::new(size.nodes, size.concurrency))
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
-        self.judges_of(options, &TargetFacts::default())
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+        self.checkers_for(options, &TargetFacts::default())
     }
 
     /// All replicas must converge on the same elements.
-    fn judges_of(&self, _options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
+    fn checkers_for(&self, _options: &Opts, facts: &TargetFacts) -> Vec<Box<dyn Checker>> {
         let witnesses = usize::from(facts.nodes() - facts.serving_nodes());
         vec![Box::new(duress_invariants::sets::Set { require_convergence: true, witnesses })]
     }

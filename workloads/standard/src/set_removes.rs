@@ -58,7 +58,7 @@ impl Workload for SetRemovesWorkload {
         Box::new(Keyed::new(sets, keys as usize, ops_per_key as u32, size, seed))
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         checkers_named(&["set"])
     }
 }

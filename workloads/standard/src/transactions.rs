@@ -133,7 +133,7 @@ impl Workload for TransactionWorkload {
         }
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         let kind = if matches!(self, TransactionWorkload::Lists) {
             TransactionKind::ListAppend
         } else {

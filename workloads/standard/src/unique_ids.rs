@@ -42,7 +42,7 @@ impl Workload for UniqueIdsWorkload {
         Box::new(Ids)
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         checkers_named(&["unique-ids"])
     }
 }

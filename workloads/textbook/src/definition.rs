@@ -171,7 +171,7 @@ impl Workload for Definition {
         Box::new(Progress { definition: *self, options, nodes: size.nodes, seed, written: Vec::new(), invoked })
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         let checker = |name, check| PropertyChecker { name, check, definition: *self, options: options.clone() };
         let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(checker(self.property, self.check))];
         if let Some((flag, check)) = self.limit.filter(|(flag, _)| options.flag(flag)) {

@@ -87,7 +87,7 @@ impl Workload for Watch {
         vec!["write"]
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(WatchChecker)];
         if ["deletes", "compactions", "replays"].iter().any(|name| options.maybe_integer(name).is_some()) {
             checkers.push(Box::new(has_revisions::HasRevisions));

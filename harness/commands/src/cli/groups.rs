@@ -38,3 +38,14 @@ pub(super) fn help_template(command: &clap::Command) -> String {
     template += &row("help", "Show the options and examples of a command");
     template + &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}")
 }
+
+/// The template of the top-level `-h`, with the names of each group on one line.
+pub(super) fn brief_template(command: &clap::Command) -> String {
+    let header = command.get_styles().get_header();
+    let literal = command.get_styles().get_literal();
+    let mut template = String::from("{about}\n\n{usage-heading} {usage}\n");
+    for (heading, names) in GROUPS {
+        let _ = write!(template, "\n{header}{heading}:{header:#}\n  {literal}{}{literal:#}", names.join(" "));
+    }
+    template + "{after-help}"
+}

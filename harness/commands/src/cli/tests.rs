@@ -30,6 +30,21 @@ fn help_lists_every_command_once_with_its_description() {
 }
 
 #[test]
+fn short_help_fits_a_screen_and_names_every_option() {
+    let mut commands = visible_commands().into_iter();
+    let top = brief::of_program(commands.next().unwrap()).render_help().to_string();
+    assert!(top.lines().count() <= 24 && top.contains("hunt suite"), "{top}");
+    for command in commands {
+        let help = brief::of_subcommand(command.clone()).render_help().to_string();
+        assert!(help.lines().count() <= 32, "{help}");
+        let own = command.get_arguments().filter(|argument| !argument.is_hide_set() && !argument.is_global_set());
+        for option in own.filter_map(clap::Arg::get_long) {
+            assert!(help.contains(&format!("--{option}")), "--{option}: {help}");
+        }
+    }
+}
+
+#[test]
 fn help_fits_80_columns() {
     let mut problems = Vec::new();
     for mut command in visible_commands() {

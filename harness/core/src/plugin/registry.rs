@@ -19,7 +19,7 @@ pub struct PluginCatalog<'a> {
     /// The workloads; at least one.
     pub workloads: &'a [&'static dyn Workload],
     /// The checkers available in addition to a workload's own.
-    pub judges: &'a [CheckerDescriptor],
+    pub checkers: &'a [CheckerDescriptor],
 }
 
 impl PluginCatalog<'_> {

@@ -88,7 +88,7 @@ mod tests {
         let plugins = PluginCatalog {
             targets: duress_kv::target::TARGETS,
             workloads: duress_standard_workloads::definitions(),
-            judges: duress_catalog::definitions(),
+            checkers: duress_catalog::definitions(),
         };
         let scenario = Scenario::parse(text, "test", &[], &plugins).unwrap_or_else(|e| panic!("{e}"));
         let counts = with_zeros(&Coverage::default(), &scenario, &[Kind::PowerLoss]);

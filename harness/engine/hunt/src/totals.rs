@@ -410,7 +410,10 @@ impl Totals {
             (None, None) => {}
             (Some(total), Some(other)) if total.backend == other.backend => total.add(other),
             _ => {
-                return Err(TotalsError { field: "processes", problem: "the other shards used another backend".into() });
+                return Err(TotalsError {
+                    field: "processes",
+                    problem: "the other shards used another backend".into(),
+                });
             }
         }
         self.runs += other.runs;

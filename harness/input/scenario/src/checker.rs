@@ -127,7 +127,7 @@ impl CheckerReader<'_> {
             }
         }
         let known: Vec<(&str, CheckerDescriptor)> =
-            self.plugins.judges.iter().map(|checker| (checker.name, *checker)).collect();
+            self.plugins.checkers.iter().map(|checker| (checker.name, *checker)).collect();
         let checker =
             plugin_options::named(field, &known, expected, |plugin, mut fields| self.configure(plugin, &mut fields))?;
         // A model could mistake another workload's operations for violations. `lost-writes` tells them apart.
@@ -149,7 +149,7 @@ impl CheckerReader<'_> {
             return Err(problem.suggest("for example command: [python3, check.py]"));
         }
         let name = checker.name();
-        let is_taken = RESERVED_NAMES.contains(&name) || self.plugins.judges.iter().any(|other| other.name == name);
+        let is_taken = RESERVED_NAMES.contains(&name) || self.plugins.checkers.iter().any(|other| other.name == name);
         if is_taken && name != PROGRAM.name {
             let problem = fields.problem("name", format!("`{name}` is the name of a built-in checker"));
             return Err(problem.suggest("choose another name"));

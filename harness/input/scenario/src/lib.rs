@@ -14,7 +14,7 @@
 //! let plugins = PluginCatalog {
 //!     targets: duress_kv::target::TARGETS,
 //!     workloads: duress_standard_workloads::definitions(),
-//!     judges: duress_catalog::definitions(),
+//!     checkers: duress_catalog::definitions(),
 //! };
 //! let text = "target: {kind: quorum, nodes: 3}\nfaults: [partition]\n";
 //! let scenario = Scenario::parse(text, "stale.yaml", &[], &plugins)?;

@@ -301,7 +301,7 @@ impl Scenario {
     pub(crate) fn with_own_plugins<T>(&self, read: impl FnOnce(&PluginCatalog<'_>) -> T) -> T {
         let checkers: Vec<_> = self.checkers.iter().flatten().map(|checker| checker.plugin).collect();
         let workloads: Vec<_> = self.workload.parts().iter().map(|part| part.plugin).collect();
-        read(&PluginCatalog { targets: &[self.target.plugin], workloads: &workloads, judges: &checkers })
+        read(&PluginCatalog { targets: &[self.target.plugin], workloads: &workloads, checkers: &checkers })
     }
 
     /// Relative paths are resolved against `base`.

@@ -160,7 +160,7 @@ impl Workload for CustomWorkload {
         updates.map(|((function, _), _)| function).collect()
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         Vec::new()
     }
 }

@@ -73,7 +73,7 @@ fn verdict(behaviour: Behaviour, seed: Seed) -> String {
         generator.completed(slot, &completion, now);
         record(now, EventKind::Complete(completion));
     }
-    workload.judges(&options)[0].check(&Run::new(&events, false).unwrap(), &Settings::default()).verdict.to_string()
+    workload.checkers(&options)[0].check(&Run::new(&events, false).unwrap(), &Settings::default()).verdict.to_string()
 }
 
 #[test]

@@ -55,7 +55,7 @@ impl Workload for Suspicions {
         true
     }
 
-    fn judges(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Detection { within: options.duration("within") })]
     }
 }

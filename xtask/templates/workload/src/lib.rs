@@ -44,7 +44,7 @@ impl Workload for TemplateWorkload {
         Box::new(WriteThenRead { writes: options.integer("writes"), invoked: vec![0; size.concurrency] })
     }
 
-    fn judges(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
+    fn checkers(&self, _options: &Opts) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Linearizable::default())]
     }
 }

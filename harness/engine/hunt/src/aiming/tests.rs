@@ -12,8 +12,8 @@ const TIME: Duration = Duration::from_secs(8);
 
 fn parse(text: &str) -> Scenario {
     let workloads = duress_standard_workloads::definitions();
-    let judges = duress_catalog::definitions();
-    let plugins = PluginCatalog { targets: duress_kv::target::TARGETS, workloads, judges };
+    let checkers = duress_catalog::definitions();
+    let plugins = PluginCatalog { targets: duress_kv::target::TARGETS, workloads, checkers };
     Scenario::parse(text, "test", &[], &plugins).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 

@@ -200,7 +200,7 @@ pub(crate) fn scenario() -> Scenario {
     let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     };
     Scenario::parse(text, "toy", &[], &plugins).unwrap()
 }

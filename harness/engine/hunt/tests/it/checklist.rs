@@ -11,7 +11,7 @@ fn checklist(target: &str, rest: &str) -> Checklist {
     let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     };
     let yaml = format!("{{target: {{kind: paxos, {target}}}, {rest}}}");
     Checklist::new(&Scenario::parse(&yaml, "t", &[], &plugins).unwrap(), true)

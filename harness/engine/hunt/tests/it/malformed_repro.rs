@@ -16,7 +16,7 @@ fn plugins() -> PluginCatalog<'static> {
     PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     }
 }
 

@@ -11,7 +11,7 @@ fn only_faults_whose_worst_case_is_planned_are_aimed() {
     let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     };
     for (faults, expected) in [
         (

@@ -36,7 +36,7 @@ pub(crate) fn plugins() -> PluginCatalog<'static> {
     PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) fn plugins() -> PluginCatalog<'static> {
     PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     }
 }
 

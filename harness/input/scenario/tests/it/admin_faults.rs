@@ -93,7 +93,7 @@ fn parse_text(text: &str) -> Result<Scenario, String> {
     let plugins = PluginCatalog {
         targets: &targets,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     };
     Scenario::parse(text, "x.yaml", &[], &plugins).map_err(|error| error.to_string())
 }

@@ -18,7 +18,7 @@ fn malformed_files_are_refused_with_clear_errors() {
     let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     };
     let mut all = String::new();
     for name in &names {

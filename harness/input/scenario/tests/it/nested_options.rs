@@ -46,7 +46,7 @@ fn parse(text: &str, set: &[&str]) -> Result<Scenario, String> {
     let plugins = PluginCatalog {
         targets,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     };
     let set: Vec<_> = set.iter().map(|set| Override::set(set).unwrap()).collect();
     Scenario::parse(text, "/some/where/x.yaml", &set, &plugins).map_err(|error| error.to_string())

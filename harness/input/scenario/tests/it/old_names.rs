@@ -49,7 +49,7 @@ impl Target for Server {
 /// Parses a scenario, adding a target if the text has none.
 fn parse(text: &str, set: &[&str]) -> Result<Scenario, Error> {
     let plugins =
-        PluginCatalog { targets: &[&Server], workloads: duress_standard_workloads::definitions(), judges: &[] };
+        PluginCatalog { targets: &[&Server], workloads: duress_standard_workloads::definitions(), checkers: &[] };
     let set: Vec<_> = set.iter().map(|set| Override::set(set).unwrap()).collect();
     let target = if text.starts_with("target:") { "" } else { "\ntarget: server" };
     Scenario::parse(&format!("{text}{target}"), "x.yaml", &set, &plugins)

@@ -17,7 +17,7 @@ fn reference_lists_exactly_the_scenario_keys() {
     let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: &[],
+        checkers: &[],
     };
     let scenario = "{target: paxos, hosts: {image: any, disk: /d, ssh: [a], memory_mb: 512, cpus: 1}, seed: 1, \
          checkers: [{command: [a]}], log_patterns: {add: [corrupt]}, steps: [{at: 1s, load: stop}], \

@@ -18,7 +18,7 @@ fn plugins() -> PluginCatalog<'static> {
     PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),
-        judges: duress_catalog::definitions(),
+        checkers: duress_catalog::definitions(),
     }
 }
 
@@ -37,7 +37,7 @@ fn all_plugins() -> PluginCatalog<'static> {
             .map(|workload| *workload as &dyn duress_core::plugin::Workload);
         duress_standard_workloads::definitions().iter().copied().chain(others).collect()
     });
-    PluginCatalog { targets: &TARGETS, workloads: &WORKLOADS, judges: duress_catalog::definitions() }
+    PluginCatalog { targets: &TARGETS, workloads: &WORKLOADS, checkers: duress_catalog::definitions() }
 }
 
 fn parse(text: &str, file: &str, overrides: &[Override]) -> Result<Scenario, Error> {
