@@ -12,7 +12,7 @@ workload: {kind: register, concurrency: 4, rate: 100}
 time: 3s
 faults:
   - {at: 500ms, lasts: 1s, slow-disk: {who: [n2, n3], by: 100ms}}
-  - {at: 1s, lasts: 1500ms, crash: n1}
+  - {at: 1s, duration: 1500ms, kill: n1}
   - {at: 1s, lasts: 200ms, power-loss: [n2, n3]}
 ";
 
@@ -25,7 +25,7 @@ fn assert_valid(scenario: &ScenarioBuilder) -> Result<(), duress::Error> {
 
 #[test]
 fn raft_survives_random_partitions_crashes_and_power_loss() -> Result<(), duress::Error> {
-    let faults = ["partition", "crash", "power-loss"];
+    let faults = ["partition", "kill", "power-loss"];
     assert_valid(&duress::scenario(TARGETS).faults(&faults).time(Duration::from_secs(5)).set("workload.rate", "100"))
 }
 

@@ -41,12 +41,12 @@ fn check(kind: &str, answers: &[(u64, bool)]) -> Report {
 #[test]
 fn requires_completeness_and_accuracy() {
     let fine =
-        check("crash", &[(500, false), (1_400, false), (1_600, true), (2_500, true), (3_500, true), (4_500, false)]);
+        check("kill", &[(500, false), (1_400, false), (1_600, true), (2_500, true), (3_500, true), (4_500, false)]);
     assert_eq!((fine.verdict, fine.metrics["detections"], fine.metrics["detection-ms"]), (Verdict::Valid, 1.0, 600.0));
     for (answers, metric) in
         [(&[(500, true)][..], "mistakes"), (&[(2_500, false)], "misses"), (&[(1_500, true), (4_500, true)], "mistakes")]
     {
-        let report = check("crash", answers);
+        let report = check("kill", answers);
         assert_eq!(
             (report.verdict, report.metrics[metric]),
             (Verdict::Invalid, 1.0),
@@ -78,5 +78,5 @@ fn suspecting_a_paused_node_is_a_mistake() {
 
 #[test]
 fn no_replies_is_unknown() {
-    assert_eq!(check("crash", &[]).verdict, Verdict::Unknown);
+    assert_eq!(check("kill", &[]).verdict, Verdict::Unknown);
 }

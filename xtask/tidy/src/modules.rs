@@ -96,6 +96,12 @@ impl ModuleTree {
         for (from, module) in &self.0 {
             for path in &module.paths {
                 let to = self.resolve(from, path, 0);
+                // The reader of histories upgrades each event, and the migration builds the reader's types.
+                if from.first().is_some_and(|top| top == "history")
+                    && to.starts_with(&["migration".into(), "history".into()])
+                {
+                    continue;
+                }
                 if let Some(fork) = from.iter().zip(&to).position(|(a, b)| a != b) {
                     let names = edges.entry((from[..=fork].to_vec(), to[..=fork].to_vec())).or_default();
                     names.extend(path.last().map(String::as_str));

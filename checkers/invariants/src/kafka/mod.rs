@@ -2,7 +2,7 @@
 //!
 //! A `send` appends a unique message to a key's log and returns its offset. A `poll` returns messages with their offsets,
 //! from the consumer's position. A `txn` does several of both. `assign` and `subscribe` choose the keys to poll.
-//! docs/checkers.md lists the anomalies.
+//! docs/violations.md lists the anomalies.
 //!
 //! A send counts as committed if it succeeded, or if it is indeterminate and a successful poll returned any message of the
 //! same operation. Polls must return correct offsets even if their transaction aborts. O(n log n) in all messages.

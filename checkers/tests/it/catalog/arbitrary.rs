@@ -76,7 +76,7 @@ impl Draws {
             0..6 => EventKind::Invoke(Invocation { process, client: None, op: open.insert(self.operation()).clone() }),
             6..12 => EventKind::Complete(self.completion(process, open.take()?)),
             12 => {
-                let kind = if id == 0 { "crash" } else { "partition" }.into();
+                let kind = if id == 0 { "kill" } else { "partition" }.into();
                 let what = format!("fault {id}");
                 EventKind::Fault(FaultEvent { fault: id, stage, kind, what, hosts: vec!["n1".into()], links: vec![] })
             }

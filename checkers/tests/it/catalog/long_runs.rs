@@ -22,7 +22,8 @@ fn concurrent_checkers_report_in_their_order() {
     let settings = Settings::default();
     let in_turn = checkers().into_iter().map(|checker| run_checker(checker.as_ref(), &run, &settings));
     let results = Examiner::new(checkers()).decide(&run, &settings).results;
-    assert_eq!((results.verdict, results.reports), (Verdict::Invalid, in_turn.collect()));
+    assert_eq!(results.verdict, Verdict::Invalid);
+    assert_eq!(serde_json::json!(results.reports), serde_json::json!(Vec::from_iter(in_turn)));
 }
 
 #[test]

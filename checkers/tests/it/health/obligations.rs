@@ -46,15 +46,15 @@ fn some_update_and_each_invoked_operation_must_succeed() {
 
 #[test]
 fn fault_totals_come_from_the_plan() {
-    let events = parse("fault 1 crash n1 : 10 50\n1 c1/n1 read x : 20 30 ok 1");
+    let events = parse("fault 1 kill n1 : 10 50\n1 c1/n1 read x : 20 30 ok 1");
     let cases: [(&[_], &[&str]); 4] = [
-        (&[("crash", 1)], &[]),
-        (&[("crash", 1), ("delay", 1)], &[]),
-        (&[("crash", 2)], &["kill faults are injected"]),
-        (&[("crash", 1), ("pause", 1)], &["pause faults are injected"]),
+        (&[("kill", 1)], &[]),
+        (&[("kill", 1), ("delay", 1)], &[]),
+        (&[("kill", 2)], &["kill faults are injected"]),
+        (&[("kill", 1), ("pause", 1)], &["pause faults are injected"]),
     ];
     for (minimum, expected) in cases {
-        let schedule = Box::new(|_| vec!["crash", "pause", "crash"]);
+        let schedule = Box::new(|_| vec!["kill", "pause", "kill"]);
         let decision = examine(
             PlannedFaults {
                 has_operations: true,
@@ -70,12 +70,13 @@ fn fault_totals_come_from_the_plan() {
 }
 
 #[test]
-fn an_abandoned_fault_is_recognized_by_its_description_alone() {
+fn an_abandoned_fault_of_an_old_history_is_recognized() {
     let stored = [
         r#"{"time":1,"type":"fault","fault":1,"stage":"start","kind":"crash","what":"crash: not injected: no leader"}"#,
         r#"{"time":1,"type":"evidence","fault":1,"stage":"start","proven":false,"what":"crash: not injected: no leader"}"#,
     ];
-    let report = examine(FaultsVerified, &stored.map(|line| jsonl::event(line.as_bytes()).unwrap())).results.reports;
+    let report =
+        examine(FaultsVerified, &jsonl::read((stored.join("\n") + "\n").as_bytes()).unwrap().events).results.reports;
     assert_eq!(report[0].summary, "fault 1: kill: not injected: no leader.");
     assert_eq!(report[0].coverage[0].to_string(), "0 of 1 faults injected");
 }

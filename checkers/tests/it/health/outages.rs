@@ -13,7 +13,7 @@ type Requests = (Range<usize>, usize, usize, &'static str);
 
 /// Checks ten seconds of history, with a fault from 1 s to 4 s.
 fn stats(other_fault: &str, load: &[Requests]) -> Report {
-    let mut text = format!("phase main : 0\nfault 1 crash n1 : 1000 4000\nphase recovery : 10000\n{other_fault}");
+    let mut text = format!("phase main : 0\nfault 1 kill n1 : 1000 4000\nphase recovery : 10000\n{other_fault}");
     for (period, interval, latency, outcome) in load {
         for at in period.clone().step_by(*interval) {
             text += &format!("{at} c1/n1 write a 1 : {at} {} {outcome}\n", at + latency);

@@ -106,29 +106,29 @@ fn terms_go_back_only_with_an_excuse() {
         ("1 n1 leader 7; 500 n2 follower 3; 600 n1 follower 0".into(), Valid),
         ("1 n1 follower 7; 500 n1 candidate 8; 600 n1 follower 7".into(), Valid),
         ("1 n1 follower 7; 500 n1 candidate 9; 600 n1 follower 7".into(), Invalid),
-        (restart(held, "crash", "5410 n1 follower 3"), Invalid),
-        (restart(held, "crash", "5410 n1 follower 3; 5900 n1 follower 7"), Valid),
-        (restart(held, "crash", "5410 n1 follower 0"), Valid),
-        (restart(held, "crash", "5900 n1 candidate 1; 5901 n1 follower 7"), Invalid),
-        (restart(recent, "crash", "5410 n1 follower 6"), Valid),
-        (restart(recent, "crash", "5410 n1 follower 5"), Invalid),
-        (restart("50 n1 slow-disk for 4900; 100 n1 follower 7", "crash", "5410 n1 follower 3"), Valid),
-        (restart("50 n1 full-disk for 900; 100 n1 follower 7", "crash", "5410 n1 follower 3"), Valid),
+        (restart(held, "kill", "5410 n1 follower 3"), Invalid),
+        (restart(held, "kill", "5410 n1 follower 3; 5900 n1 follower 7"), Valid),
+        (restart(held, "kill", "5410 n1 follower 0"), Valid),
+        (restart(held, "kill", "5900 n1 candidate 1; 5901 n1 follower 7"), Invalid),
+        (restart(recent, "kill", "5410 n1 follower 6"), Valid),
+        (restart(recent, "kill", "5410 n1 follower 5"), Invalid),
+        (restart("50 n1 slow-disk for 4900; 100 n1 follower 7", "kill", "5410 n1 follower 3"), Valid),
+        (restart("50 n1 full-disk for 900; 100 n1 follower 7", "kill", "5410 n1 follower 3"), Valid),
         (restart(held, "wipe", "5410 n1 follower 3"), Valid),
         (restart(held, "restore", "5410 n1 follower 3"), Valid),
         (restart(held, "replace-node", "5410 n1 follower 3"), Valid),
         (restart(held, "power-loss", "5410 n1 follower 3"), Invalid),
         (restart("3000 n1 sync-lies for 9; 100 n1 follower 7", "power-loss", "5410 n1 follower 3"), Valid),
-        (restart("3000 n1 sync-lies for 9; 100 n1 follower 7", "crash", "5410 n1 follower 3"), Invalid),
-        (restart("3000 n1 damage for 9; 100 n1 follower 7", "crash", "5410 n1 follower 3"), Valid),
-        (restart("3000 n2 wipe for 9; 100 n1 follower 7", "crash", "5410 n1 follower 3"), Invalid),
-        (restart("1 n1 wipe for 200; 50 n1 restart; 100 n1 follower 7", "crash", "5410 n1 follower 3"), Invalid),
-        (restart(sole, "crash", "5410 n1 follower 6; 5900 n1 candidate 7; 5901 n1 leader 7"), Valid),
-        (restart(sole, "crash", "5410 n1 leader 6"), Invalid),
-        (restart(elected, "crash", "5410 n1 follower 7; 5900 n1 leader 7"), Valid),
-        (restart(elected, "crash", "5900 n1 candidate 7; 5901 n1 leader 7"), Invalid),
-        (restart("1 n1 leader 2; 9 n1 leader 7", "crash", "5410 n1 leader 2; 5411 n1 leader 7"), Valid),
-        (restart("1 n1 leader 2; 9 n1 leader 7", "crash", "5900 n1 leader 2; 5901 n1 leader 7"), Invalid),
+        (restart("3000 n1 sync-lies for 9; 100 n1 follower 7", "kill", "5410 n1 follower 3"), Invalid),
+        (restart("3000 n1 damage for 9; 100 n1 follower 7", "kill", "5410 n1 follower 3"), Valid),
+        (restart("3000 n2 wipe for 9; 100 n1 follower 7", "kill", "5410 n1 follower 3"), Invalid),
+        (restart("1 n1 wipe for 200; 50 n1 restart; 100 n1 follower 7", "kill", "5410 n1 follower 3"), Invalid),
+        (restart(sole, "kill", "5410 n1 follower 6; 5900 n1 candidate 7; 5901 n1 leader 7"), Valid),
+        (restart(sole, "kill", "5410 n1 leader 6"), Invalid),
+        (restart(elected, "kill", "5410 n1 follower 7; 5900 n1 leader 7"), Valid),
+        (restart(elected, "kill", "5900 n1 candidate 7; 5901 n1 leader 7"), Invalid),
+        (restart("1 n1 leader 2; 9 n1 leader 7", "kill", "5410 n1 leader 2; 5411 n1 leader 7"), Valid),
+        (restart("1 n1 leader 2; 9 n1 leader 7", "kill", "5900 n1 leader 2; 5901 n1 leader 7"), Invalid),
     ];
     let cases: Vec<_> = cases.iter().map(|(steps, verdict): &(String, _)| (steps.as_str(), *verdict)).collect();
     assert_verdicts(&Opts::with(TARGET, &[("role", Value::Group(Opts::defaults(ROLE)))]), &cases);
@@ -136,15 +136,15 @@ fn terms_go_back_only_with_an_excuse() {
 
 #[test]
 fn values_never_decrease() {
-    let lost = "1 n1 x=5; 999 n1 x=6; 1000 n1 crash for 9; 1005 n1 restart; 1006 n1 x=5";
+    let lost = "1 n1 x=5; 999 n1 x=6; 1000 n1 kill for 9; 1005 n1 restart; 1006 n1 x=5";
     let replayed = format!("{lost}; 1007 n1 x=6");
     let cases = [
         (lost, Invalid),
         (&replayed, Unknown),
         (&replayed.replace("1005 n1 restart", "1005 n1 start; 1008 n1 ready"), Valid),
-        (&format!("{lost}; 1008 n1 crash for 9"), Unknown),
+        (&format!("{lost}; 1008 n1 kill for 9"), Unknown),
         (&format!("{lost}; 3000 n1 x=6"), Invalid),
-        (&format!("{}; 1007 n1 x=5", lost.replace("crash", "wipe")), Valid),
+        (&format!("{}; 1007 n1 x=5", lost.replace("kill", "wipe")), Valid),
         ("1 n1 x=5; 2 n1 x=4 polled=1; 3 n2 x=1; 4 n1 x=5", Valid),
         ("1 n1 x=0x100000009; 2 n1 x=0x10000000a; 3 n1 x=1e+10", Valid),
         ("1 n1 x=0x10; 2 n1 x=0xf", Invalid),
@@ -187,7 +187,7 @@ fn nodes_are_compared_within_their_shard() {
         ("1 n1 i=1 d=a; 2 n1 i=1 d=a; 3 n2 i=2 d=b", Unknown),
         ("0 n1 shard a; 0 n2 shard b; 1 n1 i=1 d=a; 2 n2 i=1 d=b", Unknown),
         (rewritten, Valid),
-        (&rewritten.replace("wipe", "crash"), Invalid),
+        (&rewritten.replace("wipe", "kill"), Invalid),
         (&format!("2 n2 i=1 d=a; {rewritten}"), Invalid),
     ];
     assert_verdicts(&target("agree: d, at: i"), &cases);
@@ -252,7 +252,7 @@ fn decide(rule: &'static str, steps: &str) -> Decision {
 /// Each case has a rule, its steps, and the parts of the reasons for the unmet obligations.
 #[test]
 fn every_covered_node_gives_evidence_after_its_last_restart() {
-    const RESTART: &str = "5000 n2 crash for 9; 5005 n2 restart";
+    const RESTART: &str = "5000 n2 kill for 9; 5005 n2 restart";
     let logs = "0 n1 entry observe.1 x,role; 1 n1 x=1; 2 n1 x=2";
     let both = format!("{logs}; 1 n2 x=1; 2 n2 x=2");
     let polls = "0 n1 entry observe.0 x,role; 1 n1 x=1 polled=1; 9000 n1 final; 9001 n1 x=1 polled=1";

@@ -131,8 +131,10 @@ pub(crate) fn check_with(model: &str, history: &Imported, permits: Option<u64>) 
     report
 }
 
+/// A metric, or the count of a kind of anomaly.
 pub(crate) fn metric(report: &Report, name: &str) -> u64 {
-    report.metrics[name] as u64
+    let count = report.counts.iter().find(|(kind, _)| kind.name() == name);
+    count.map_or_else(|| report.metrics[name] as u64, |(_, count)| *count as u64)
 }
 
 /// Counts how often each verdict came up: a test that never sees one of them tests nothing.

@@ -107,7 +107,10 @@ fn only_a_missing_release_is_built_from_source() {
             let job = Job::new(damage);
             run(&job).unwrap();
             assert_eq!(job.here.read("cargo.log").starts_with("install --locked"), builds, "{damage}");
-            assert!(job.here.read("junit.xml").contains(r#"tests="1" failures="0" errors="0""#), "{damage}");
+            assert!(
+                job.here.read("junit.xml").contains(r#"tests="1" skipped="0" failures="0" errors="0""#),
+                "{damage}"
+            );
         }
     }
 }

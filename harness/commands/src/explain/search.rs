@@ -11,7 +11,7 @@ pub(super) type Pages = &'static [(&'static str, &'static str)];
 const REFERENCE_PAGE: &str = "reference";
 
 /// The pages whose tables describe faults, checkers and other plugins, the most detailed first.
-const TABLE_PAGES: [&str; 12] = [
+const TABLE_PAGES: [&str; 13] = [
     "network",
     "processes",
     "clocks",
@@ -20,6 +20,7 @@ const TABLE_PAGES: [&str; 12] = [
     "services",
     "faults",
     "checkers",
+    "violations",
     "checking",
     "transactions",
     "targets",
@@ -149,7 +150,7 @@ mod tests {
     fn pages_have_names_and_parts_are_found_by_their_headings() {
         let pages = read_pages();
         assert!(pages.len() > 15 && pages.iter().all(|(_, text)| !title(text).is_empty()));
-        assert!(find(pages, "checkers").unwrap().1.contains("# Checkers"));
+        assert!(find(pages, "checkers").unwrap().1.contains("# Choose what a run checks"));
         assert!(find(pages, "disks").is_some() && find(pages, "faults").is_some());
         let section = find(pages, "and exit codes").unwrap().1;
         assert!(section.starts_with("## Verdicts and exit codes") && section.contains("254"), "{section}");

@@ -46,7 +46,7 @@ fn options_become_settings() {
 #[test]
 fn a_fault_and_the_pause_after_it_each_take_one_interval() {
     let set = translated("--node-count 2 --nemesis partition,kill --nemesis-interval 3").unwrap().0.scenario_args.set;
-    let plan = "faults={kinds: [partition, crash], interval: 6000ms, duration: 3000ms, grudges: [isolate-one, halves]}";
+    let plan = "faults={kinds: [partition, kill], interval: 6000ms, duration: 3000ms, grudges: [isolate-one, halves]}";
     assert!(set.iter().any(|found| found == plan), "{set:?}");
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{items, names, rename};
+use super::{items, names, rename, take};
 
 /// Upgrades the keys of a line. Its `format` stays, because it says which text `fault_model` is the hash of.
 pub fn upgrade(line: &mut Value) {
@@ -11,9 +11,12 @@ pub fn upgrade(line: &mut Value) {
     }
 }
 
-/// Upgrades one entry of a schedule. Its `fault` has the syntax of scenarios, which accept old names.
+/// Upgrades one entry of a schedule. The fault itself has the syntax of scenarios, which accept old names.
 pub(super) fn upgrade_timed_fault(entry: &mut Value) {
     rename(entry, &[("duration", "lasts")]);
+    if let Some(Value::Object(fault)) = take(entry, "fault") {
+        fault.into_iter().for_each(|(kind, parameters)| entry[kind] = parameters);
+    }
     for trigger in ["/when/becomes", "/when/within/event/becomes"] {
         let Some(trigger) = entry.pointer_mut(trigger) else { continue };
         rename(trigger, &[("role", "part")]);

@@ -107,12 +107,12 @@ struct ChanceRow {
 }
 
 #[derive(Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct TimedRow {
     number: u64,
     at: Span,
     duration: Span,
-    /// As in a scenario.
+    /// The kind and its parameters, as in a scenario. Its parser refuses unknown keys.
+    #[serde(flatten)]
     fault: serde_yaml::Value,
     /// The trigger.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_yaml::with::singleton_map_recursive")]

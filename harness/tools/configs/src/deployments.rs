@@ -5,13 +5,31 @@ use std::collections::BTreeSet;
 use crate::Guarantee::{self, Durability, Failover};
 use crate::Impact::{Undetermined, Violates, Warning};
 use crate::accounting::Part;
-use crate::join::JoinError;
 use crate::launch::Workload;
 use crate::{Analysis, Product, availability, mongodb, mysql, postgresql};
 
 /// The settings that name other servers.
 const PEER_SETTINGS: [&str; 6] =
     ["replicaof", "sentinel monitor", "primary_conninfo", "initial-cluster", "$initial-cluster", "server."];
+
+const USAGE: &str = "give one file per node of one product, or a redis.conf and a sentinel.conf";
+
+/// The configurations are not those of one deployment.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum JoinError {
+    #[error("no configuration was given")]
+    Empty,
+    #[error("more than {0} configurations were given")]
+    TooMany(usize),
+    /// Two files, each with its product.
+    #[error("{} is for {}, but {} is for {}; {USAGE}", .0.0, .0.1.name(), .1.0, .1.1.name())]
+    Products((String, Product), (String, Product)),
+    #[error("{0} is given twice; {USAGE}")]
+    Duplicate(String),
+    /// The selected server is not among these.
+    #[error("--server: expected one of {}", .0.join(", "))]
+    UnknownServer(Vec<String>),
+}
 
 impl Analysis {
     /// Joins the related servers of one input, and checks unrelated ones apart. Each deployment must provide the

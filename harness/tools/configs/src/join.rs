@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::Guarantee::{Durability, Failover};
 use crate::Impact::{self, Undetermined, Violates, Warning};
 use crate::accounting::Part;
+use crate::deployments::JoinError;
 use crate::redis::access;
 use crate::source::quote;
 use crate::topology::{self, LOCAL, Needs};
@@ -12,25 +13,6 @@ use crate::{Analysis, Location, Member, Product, patroni, postgresql, sentinel};
 
 /// The limit on the files of one deployment, which are compared in pairs.
 const MAX_NODES: usize = 100;
-
-const USAGE: &str = "give one file per node of one product, or a redis.conf and a sentinel.conf";
-
-/// The configurations are not those of one deployment.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum JoinError {
-    #[error("no configuration was given")]
-    Empty,
-    #[error("more than {MAX_NODES} configurations were given")]
-    TooMany,
-    /// Two files, each with its product.
-    #[error("{} is for {}, but {} is for {}; {USAGE}", .0.0, .0.1.name(), .1.0, .1.1.name())]
-    Products((String, Product), (String, Product)),
-    #[error("{0} is given twice; {USAGE}")]
-    Duplicate(String),
-    /// The selected server is not among these.
-    #[error("--server: expected one of {}", .0.join(", "))]
-    UnknownServer(Vec<String>),
-}
 
 impl Analysis {
     /// Joins the analyses of one deployment's files: one per node, and for Redis also those of its Sentinels. Each
@@ -73,7 +55,7 @@ impl Analysis {
 
 fn check_belonging(analyses: &[Analysis]) -> Result<(), JoinError> {
     if analyses.len() > MAX_NODES {
-        return Err(JoinError::TooMany);
+        return Err(JoinError::TooMany(MAX_NODES));
     }
     let first = &analyses[0];
     let lines = |one: &Analysis| {

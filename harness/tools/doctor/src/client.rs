@@ -198,11 +198,4 @@ mod tests {
         assert_eq!(passed_checks("echo hello; cat"), [false, false, false]);
         assert_eq!(passed_checks("exit 1"), [false, false, false]);
     }
-
-    #[test]
-    fn json_keeps_the_released_name_of_a_check() {
-        let checks = diagnose(&["true".into()], None);
-        assert_eq!(checks[0].name, "server address");
-        assert_eq!(serde_json::to_value(&checks[0]).unwrap()["name"], "whom it asks");
-    }
 }

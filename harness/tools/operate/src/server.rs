@@ -207,8 +207,8 @@ mod tests {
     #[tokio::test]
     async fn the_size_limit_applies_to_each_request() {
         let limit = MAX_REQUEST_BYTES as usize;
-        let cases = [(limit, true), (limit, true), (limit + 1, false), (3 * limit, false), (7, true)];
-        let text = cases.map(|(bytes, _)| " ".repeat(bytes - 7) + "\"look\"\n").concat();
+        let cases = [(limit, true), (limit, true), (limit + 1, false), (3 * limit, false), (9, true)];
+        let text = cases.map(|(bytes, _)| " ".repeat(bytes - 9) + "\"status\"\n").concat();
         let mut reader = text.as_bytes();
         for (bytes, accepted) in cases {
             assert_eq!(read_request(&mut reader).await.unwrap().unwrap().is_ok(), accepted, "{bytes} bytes");

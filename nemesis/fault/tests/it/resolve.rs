@@ -235,7 +235,7 @@ fn resolves_or_rejects_at_every_cluster_size() {
 fn one_way_cuts_only_outgoing_links() {
     let view = view(3, 2);
     let alone = cut(Grudge::OneWay(Grudge::LeaderAlone.into()), &view, 1, 1);
-    assert_eq!(alone.description, "partition: n1 -> n2 n3 (primary-alone, one way)");
+    assert_eq!(alone.description, "partition: n1 -> n2 n3 (leader-alone, one way)");
     assert_eq!(alone.links, [("n1".into(), "n2".into()), ("n1".into(), "n3".into())].into());
     for (grudge, _) in Grudge::ALL.iter().filter(|(grudge, _)| grudge.has_directions()) {
         for clients in [Sides::Stay, Sides::Split] {
@@ -306,12 +306,12 @@ fn resolves_and_describes_explicit_links() {
 #[test]
 fn descriptions_name_all_hosts() {
     let view = view(3, 2);
-    assert_eq!(cut(Grudge::LeaderAlone, &view, 1, 1).description, "partition: n1 | n2 n3 (primary-alone)");
+    assert_eq!(cut(Grudge::LeaderAlone, &view, 1, 1).description, "partition: n1 | n2 n3 (leader-alone)");
     let split = Fault::Links { grudge: Grudge::LeaderAlone, clients: Sides::Split, effect: LinkFault::Cut, port: None };
     let split = split.resolve(&view, Seed(1), 1).unwrap();
     assert!(split.description.contains('c') && split.links.len() == 4 + 2 * 2 + 2, "{}", split.description);
     let crash = Fault::kill(Selector::Leader).resolve(&view, Seed(1), 1).unwrap();
-    assert_eq!((crash.description.as_str(), crash.effect), ("crash: n1 (primary)", Effect::Hosts(HostFault::Kill)));
+    assert_eq!((crash.description.as_str(), crash.effect), ("kill: n1 (leader)", Effect::Hosts(HostFault::Kill)));
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn faults_wait_for_faults() {
 #[test]
 fn displays_triggers() {
     let describe = |trigger: Trigger| trigger.to_string();
-    assert_eq!(describe(becomes(Some("n2"), TriggerRole::Leader, 1)), "when n2 becomes primary");
+    assert_eq!(describe(becomes(Some("n2"), TriggerRole::Leader, 1)), "when n2 becomes leader");
     assert_eq!(describe(becomes(None, TriggerRole::Down, 2)), "when any node becomes down for the 2nd time");
     assert_eq!(
         describe(becomes(None, TriggerRole::Candidate, 12)),

@@ -196,11 +196,11 @@ fn fault_without_target_is_abandoned_after_timeout() {
         driver.run(Duration::from_secs(main));
         assert!(driver.actions.iter().all(|action| *action == DriverAction::MainOver));
         let last = driver.records.last().cloned();
-        assert_eq!(last, Some(FaultCommand::Abandoned { kind: "crash" }));
+        assert_eq!(last, Some(FaultCommand::Abandoned { kind: "kill" }));
         let Some(FaultCommand::Evidence(evidence)) = driver.records.iter().rev().nth(1) else {
             panic!("{:?}", driver.records)
         };
-        assert_eq!(evidence.what, "crash: not injected: no client host holds a lock");
+        assert_eq!(evidence.what, "kill: not injected: no client host holds a lock");
         assert_eq!(driver.last_record, given_up);
     }
 }
@@ -269,8 +269,8 @@ fn records_faults_that_were_never_attempted() {
     let mut driver = FakeDriver::quiet(vec![crash(1), crash(3)], 1);
     driver.begin();
     driver.records = driver.scheduler.end_main_phase(false, 2_000_000_000);
-    let busy = (1, "crash: not injected: the nemesis was busy until the main phase ended");
-    let never_due = (3, "crash: not injected: scheduled for 3s, but the main phase ended earlier");
+    let busy = (1, "kill: not injected: the nemesis was busy until the main phase ended");
+    let never_due = (3, "kill: not injected: scheduled for 3s, but the main phase ended earlier");
     assert_eq!(not_injected(&driver), [busy, never_due]);
 }
 

@@ -68,7 +68,7 @@ fn selectors_follow_the_membership() {
         (0, admin(AdminFault::AddNode, Selector::One), "add-node: not injected: no absent node is left to add"),
         (0, admin(AdminFault::RemoveNode, node("n1")), "remove-node: n1"),
         (1, admin(AdminFault::RemoveNode, node("n2")), "remove-node: n2"),
-        (0, admin(AdminFault::ReplaceNode, Selector::Leader), "replace-node: n2 (primary)"),
+        (0, admin(AdminFault::ReplaceNode, Selector::Leader), "replace-node: n2 (leader)"),
         (1, Fault::kill(node("n1")), "kill: not injected: n1 is not a member"),
         (0, admin(AdminFault::RemoveNode, Selector::All), "remove-node: not injected: at least one member must remain"),
         (1, Fault::kill(Selector::All), "kill: n2 n3 n4 (all)"),
@@ -97,7 +97,7 @@ fn planned_changes_take_turns_and_spare_a_majority() {
         for event in run(plan.schedule(Seed(seed), 3 * SECOND).faults().to_vec()) {
             assert_eq!(event.hosts.len(), 1, "seed {seed}: {event:?}");
             // Three or four members cannot spare two.
-            assert!(event.stage == Stage::End || event.kind == "crash" || active == 0, "seed {seed}: {event:?}");
+            assert!(event.stage == Stage::End || event.kind == "kill" || active == 0, "seed {seed}: {event:?}");
             active += if event.stage == Stage::Start { 1 } else { -1 };
         }
     }

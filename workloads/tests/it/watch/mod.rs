@@ -31,6 +31,7 @@ impl History {
 /// The names of the reported anomalies, or else the verdict.
 fn conclusion(report: &Report) -> String {
     let names = ["unexpected", "duplicated", "conflicting", "reordered", "lost"];
-    let found: Vec<_> = names.into_iter().filter(|name| report.metrics.contains_key(*name)).collect();
+    let found: Vec<_> =
+        names.into_iter().filter(|name| report.counts.keys().any(|kind| kind.name() == *name)).collect();
     if report.core.is_empty() { report.verdict.to_string() } else { found.join(" ") }
 }

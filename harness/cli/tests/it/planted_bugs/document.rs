@@ -31,7 +31,7 @@ const DETECTION: &str = "
 ## Time to detection
 
 Each bug was hunted without hints: `duress hunt --target TARGET --bug NAME --jobs 1`, plus the options in the table,
-which select the workload and a safe mode of the target. This is a [guided search](hunting.md#guided-search), from the
+which select the workload and a safe mode of the target. This is a [guided search](search.md#guided-search), from the
 seeds 10,000,000, 20,000,000 and 30,000,000 in turn, until a hunt finds nothing. Times are the CPU seconds of the search
 on a two-core virtual machine. The search was developed with these bugs, so it may be slower on others. For a bug
 that takes thousands of runs, other seeds give very different times.

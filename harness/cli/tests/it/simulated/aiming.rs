@@ -74,7 +74,7 @@ fn a_trigger_counts_from_its_window_and_fires_at_its_timeout() {
     let history = stored_history(&workspace.latest("saver"));
     let time =
         |key: &str, name: &str| history.iter().find(|event| event[key] == name).unwrap()["time"].as_u64().unwrap();
-    let [pause, kill] = ["pause", "crash"].map(|kind| (time("kind", kind) - time("phase", "main")) / 1_000_000);
+    let [pause, kill] = ["pause", "kill"].map(|kind| (time("kind", kind) - time("phase", "main")) / 1_000_000);
     assert!((500..555).contains(&pause) && (600..605).contains(&(kill - pause)), "{pause} {kill}");
 }
 

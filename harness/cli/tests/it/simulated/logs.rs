@@ -64,7 +64,7 @@ fn every_kind_of_pattern_sees_decoded_lines() {
     workspace.write("shell.yaml", &scenario);
     assert_eq!(run(&workspace, "--backend sim", 1)[..2], ["commit-index", "ERROR bad sum"]);
     let history = crate::support::stored_history(&workspace.latest("shell"));
-    assert!(history.iter().any(|event| event["kind"] == "crash"), "{history:#?}");
+    assert!(history.iter().any(|event| event["kind"] == "kill"), "{history:#?}");
 }
 
 #[requires("userns")]

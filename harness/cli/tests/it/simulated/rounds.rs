@@ -37,7 +37,7 @@ fn kills(rounds: usize) -> String {
 
 /// The phases of a history, and the starts of its kills.
 fn outline(history: &[Value]) -> String {
-    let is_kill = |event: &Value| event["kind"] == "crash" && event["stage"] == "start";
+    let is_kill = |event: &Value| event["kind"] == "kill" && event["stage"] == "start";
     let words = history.iter().filter_map(|event| event["phase"].as_str().or(is_kill(event).then_some("kill")));
     Vec::from_iter(words).join(" ")
 }

@@ -43,7 +43,8 @@ fn packed_histories_get_the_reports_of_their_operations() {
         let timer = Timer::start(Duration::from_secs(60));
         let report = check_packed(model, &history, &settings, timer).unwrap_or_else(|| panic!("{model} in {format:?}"));
         let expanded = check_expanded(models::named(model).unwrap(), &history, &settings, timer);
-        assert_eq!(report, expanded, "{format:?}");
+        // Only the full path adds evidence, which matters to the verdict on a run and is not stored.
+        assert_eq!(serde_json::json!(report), serde_json::json!(expanded), "{format:?}");
         assert_eq!(report.verdict, verdict, "{model} in {format:?}");
         let guess = |history| {
             ModelInference::infer(history).unwrap().models.iter().map(|model| model.name()).collect::<Vec<_>>()

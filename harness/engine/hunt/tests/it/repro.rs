@@ -245,6 +245,6 @@ fn a_repro_of_format_2_is_upgraded_and_keeps_its_checksum() {
     let timed = &with_trigger.case.schedule[0];
     assert_eq!(
         format!("{}, {}", timed.fault, timed.when.as_ref().unwrap()),
-        "kill: one, when any node becomes down for the second time"
+        "kill: one, when any node becomes down for the 2nd time"
     );
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use duress_checker_api::{Report, Results};
+use duress_checker_api::Report;
 use duress_core::history::{FaultEvent, Stage};
 use duress_core::plugin::PluginCatalog;
 use duress_fault::{Fault, Kind, Selector};
@@ -43,9 +43,12 @@ fn kinds(scenario: &Scenario) -> BTreeSet<Kind> {
 }
 
 fn outcome(result: &str) -> RunOutcome {
-    let mut report = if result == "valid" { Report::valid("set", "") } else { Report::invalid("set", "") };
-    report.set_metric(result, 1.0);
-    RunOutcome::new(&Results::from_reports(vec![report]).into(), &[])
+    let report = if result == "valid" {
+        Report::valid("set", "")
+    } else {
+        Report::invalid("set", "").with_signature(result.into())
+    };
+    RunOutcome::new(&duress_checker_api::decide(&[], vec![report]), &[])
 }
 
 /// Maps a scenario, and the number of its earlier runs, to an argument of [`outcome`].

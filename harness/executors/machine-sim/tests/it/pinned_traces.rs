@@ -21,20 +21,20 @@ const SEEDS: u64 = 10;
 type Case = (&'static str, fn(&mut SimPlan), u64);
 
 const CASES: &[Case] = &[
-    ("default", |_| {}, 0xb07ac1bd8203e3d4),
-    ("silent hosts", |plan| plan.network.silent_hosts = true, 0x7308069f7ca3fe1c),
-    ("quorum first", |plan| plan.config.heal_first = Some(2), 0xf7cc2da97cae1592),
-    ("minority first", |plan| plan.config.heal_first = Some(1), 0x7b4ae98ae9bf42f4),
-    ("recovery timeout", |plan| plan.config.recovery = Duration::from_millis(30), 0x6576adea4744f411),
-    ("operation limit", |plan| plan.config.max_operations = 20, 0x13f974c18e558070),
-    ("minimum time", |plan| plan.config.min_time = plan.config.time, 0xf7981be7a991bc67),
-    ("no slots", |plan| plan.config.concurrency = 0, 0xc835e2aa672c6bec),
-    ("one serving node", |plan| (plan.config.serving_nodes, plan.config.heal_first) = (1, Some(2)), 0xdbfd81a48d4a576b),
-    ("slow start", |plan| plan.startup.high = Duration::from_secs(30), 0x3e3915fe1cbe210b),
+    ("default", |_| {}, 0x3b965f8a03c67d1c),
+    ("silent hosts", |plan| plan.network.silent_hosts = true, 0xd3100907d2cb30fc),
+    ("quorum first", |plan| plan.config.heal_first = Some(2), 0xd90af1335e096c01),
+    ("minority first", |plan| plan.config.heal_first = Some(1), 0xfabbf605c800ebb5),
+    ("recovery timeout", |plan| plan.config.recovery = Duration::from_millis(30), 0x783d1f7b85675574),
+    ("operation limit", |plan| plan.config.max_operations = 20, 0xfd2aee107f0abd50),
+    ("minimum time", |plan| plan.config.min_time = plan.config.time, 0x2989e43937084ac6),
+    ("no slots", |plan| plan.config.concurrency = 0, 0x966f13ce6a5de222),
+    ("one serving node", |plan| (plan.config.serving_nodes, plan.config.heal_first) = (1, Some(2)), 0x480cc95d78c5ed35),
+    ("slow start", |plan| plan.startup.high = Duration::from_secs(30), 0x3ce80fccd97fe5db),
     (
         "packet loss",
         |plan| (plan.network.loss, plan.config.recovery) = (0.2, Duration::from_secs(2)),
-        0x1eed4048ae6d3c3e,
+        0x311be8054337505a,
     ),
 ];
 

@@ -112,8 +112,8 @@ fn unfired_trigger_leaves_fault_unverified() {
     assert_eq!(
         unverified,
         [
-            (2, "crash: not injected: the trigger never fired (when any node becomes down)"),
-            (3, "crash: not injected: the main phase ended before the fault was due"),
+            (2, "kill: not injected: the trigger never fired (when any node becomes down)"),
+            (3, "kill: not injected: the main phase ended before the fault was due"),
         ]
     );
     let results = check_run(&run, &register_options(), true);
@@ -164,7 +164,7 @@ fn held_back(run: &SimRun, nodes: usize) -> (String, usize) {
     let fault = event.expect("some nodes stay unavailable");
     let hosts: BTreeSet<_> = fault.hosts.iter().filter(|host| host.starts_with('n')).collect();
     // All nodes are at one end of a cut link or the other.
-    (fault.kind.to_string(), if fault.kind == "crash" { hosts.len() } else { nodes - 3 })
+    (fault.kind.to_string(), if fault.kind == "kill" { hosts.len() } else { nodes - 3 })
 }
 
 #[test]

@@ -182,19 +182,14 @@ fn booleans_and_null_have_all_their_yaml_spellings() {
 }
 
 #[test]
-fn single_faults_display_in_either_spelling() {
+fn single_faults_display_with_the_current_names() {
     let scenario = parse("", &[]).unwrap();
-    for (text, standard, released) in [
-        ("kill: leader", "kill: leader", "crash: primary"),
-        (
-            "reset: {grudge: leader-alone, one_way: true}",
-            "reset: leader-alone, one way",
-            "reset: primary-alone, one way",
-        ),
-        ("reset: {links: [{from: primary, to: n1}]}", "reset: leader <-> n1", "reset: primary <-> n1"),
+    for (text, shown) in [
+        ("crash: primary", "kill: leader"),
+        ("reset: {grudge: primary-alone, one_way: true}", "reset: leader-alone, one way"),
+        ("reset: {links: [{from: primary, to: n1}]}", "reset: leader <-> n1"),
     ] {
-        let fault = scenario.stored_fault(text, "").unwrap();
-        assert_eq!([format!("{fault}"), format!("{fault}")], [standard, released]);
+        assert_eq!(scenario.stored_fault(text, "").unwrap().to_string(), shown);
     }
 }
 

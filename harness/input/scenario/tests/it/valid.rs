@@ -383,8 +383,8 @@ fn begins(faults: &str) -> Vec<String> {
 #[test]
 fn parses_role_triggers() {
     let becomes = |when: &str| begins(&format!("  - {{when: {when}, after: 300ms, lasts: 1s, crash: primary}}"));
-    assert_eq!(becomes("{node: n2, becomes: primary}"), ["when n2 becomes primary + 300ms"]);
-    assert_eq!(becomes("{node: n2, becomes: leader, nth: 2}"), ["when n2 becomes primary for the 2nd time + 300ms"]);
+    assert_eq!(becomes("{node: n2, becomes: primary}"), ["when n2 becomes leader + 300ms"]);
+    assert_eq!(becomes("{node: n2, becomes: leader, nth: 2}"), ["when n2 becomes leader for the 2nd time + 300ms"]);
     assert_eq!(becomes("{becomes: down}"), becomes("{node: any, becomes: down}"));
     assert_eq!(becomes("{becomes: follower}"), ["when any node becomes backup + 300ms"]);
     assert_eq!(becomes("{operations: 500}"), ["after 500 operations + 300ms"]);
@@ -427,7 +427,7 @@ fn expands_repeats() {
         ["at 1s", "at 6s", "at 11s", "at 16s"]
     );
     let found = begins("  - {when: {node: n1, becomes: primary}, every: 2s, times: 2, lasts: 1s, crash: one}");
-    assert_eq!(found, ["when n1 becomes primary", "when n1 becomes primary + 2s"]);
+    assert_eq!(found, ["when n1 becomes leader", "when n1 becomes leader + 2s"]);
 }
 
 #[test]

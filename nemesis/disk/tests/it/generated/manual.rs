@@ -10,7 +10,7 @@ use super::run::{Interpreter, Outcome};
 use super::sequence::{KEEP_SIZE, PAGE, PUNCH, Step};
 
 pub(super) fn text() -> String {
-    std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/faults/disks.md")).unwrap()
+    std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/faults/disk-model.md")).unwrap()
 }
 
 /// "The file" is in slot 0, and "the directory" is the root.
