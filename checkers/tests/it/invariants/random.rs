@@ -133,7 +133,7 @@ pub(crate) fn check_with(model: &str, history: &Imported, permits: Option<u64>) 
 
 /// A metric, or the count of a kind of anomaly.
 pub(crate) fn metric(report: &Report, name: &str) -> u64 {
-    let count = report.counts.iter().find(|(kind, _)| kind.name() == name);
+    let count = report.counts.iter().find(|(kind, _)| kind.signature() == name);
     count.map_or_else(|| report.metrics[name] as u64, |(_, count)| *count as u64)
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use duress_core::text::to_utf8;
 use serde_yaml::Value;
 
 use crate::files::{as_text, has_extension};
@@ -106,11 +107,41 @@ fn can_be_masked(file: &PackedFile, inventory: &Inventory) -> bool {
     if as_text(&file.bytes).is_some() {
         return !inventory.overfull.contains(&file.path);
     }
-    let text = String::from_utf8_lossy(&file.bytes);
+    let decoded = to_utf8(&file.bytes);
+    let text = String::from_utf8_lossy(&decoded);
     let mut values = inventory.secrets.distinctive().map(|secret| secret.value.as_str());
     if file.is_installed {
         return !values.any(|value| value.len() >= MIN_INSTALLED_BYTES && text.contains(value));
     }
     let has_unknown = !text.contains('\0') && !inventory.find(&file.path, &text).is_empty();
-    !has_unknown && !has_extension(&file.path, &KEY_STORES) && !values.any(|value| text.contains(value))
+    // Wide strings have zero bytes between their characters.
+    let narrowed = text.replace('\0', "");
+    !has_unknown && !has_extension(&file.path, &KEY_STORES) && !values.any(|value| narrowed.contains(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_in_utf16_is_withheld_if_it_has_a_credential() {
+        let scenario = "target: {kind: exec, environment: {API_TOKEN: s3cr3tT0kenValue99}}";
+        for (text, is_withheld) in [
+            ("\u{feff}use s3cr3tT0kenValue99\n", true),
+            ("use s3cr3tT0kenValue99\n", true),
+            ("\u{feff}DB_PASSWORD=an0therS3cret77\n", true),
+            ("\u{feff}PORT=8000\n", false),
+        ] {
+            let file = PackedFile {
+                name: "app.env".into(),
+                path: "/project/app.env".into(),
+                bytes: text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+                is_executable: false,
+                is_installed: false,
+                masked: 0,
+            };
+            let portable = PortableScenario::new(scenario, vec![file], None).unwrap();
+            assert_eq!(portable.files.is_empty(), is_withheld, "{text:?}");
+        }
+    }
 }

@@ -32,6 +32,6 @@ impl History {
 fn conclusion(report: &Report) -> String {
     let names = ["unexpected", "duplicated", "conflicting", "reordered", "lost"];
     let found: Vec<_> =
-        names.into_iter().filter(|name| report.counts.keys().any(|kind| kind.name() == *name)).collect();
+        names.into_iter().filter(|name| report.counts.keys().any(|kind| kind.signature() == *name)).collect();
     if report.core.is_empty() { report.verdict.to_string() } else { found.join(" ") }
 }
