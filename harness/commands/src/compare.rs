@@ -106,7 +106,7 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode, Failure> {
         let side = |scenario: &Scenario, violations: u64| json::SideRow {
             what: scenario::describe(scenario).to_string(),
             guarantees: scenario.target.facts().promises.to_string(),
-            violations: violations,
+            violations,
         };
         let result = json::CompareOutput {
             runs,

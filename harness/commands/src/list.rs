@@ -115,7 +115,7 @@ pub(crate) fn description(name: &str) -> Option<String> {
     let plugins = engine().definitions();
     let find_in = |section_name: &&str| {
         let list = section(section_name, &plugins);
-        let row = list.rows.iter().find(|row| row[0] == name || row[0] == name)?;
+        let row = list.rows.iter().find(|row| row[0] == name)?;
         Some(format!("{}: {}.", list.title.split(" (").next().unwrap_or_default(), row[1]))
     };
     ["faults", "selectors", "grudges", "checkers", "models"].iter().find_map(find_in)

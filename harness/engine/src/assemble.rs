@@ -266,7 +266,7 @@ fn manual_checkers(engine: &Engine, scenario: &Scenario, is_used: impl Fn(&[&str
         if is_used(&functions) {
             let own = one.checkers_for(scenario.target.facts()).into_iter();
             all.extend(own.map(|checker| {
-                Box::new(FilteredChecker { checker: checker, functions: functions.clone() }) as Box<dyn Checker>
+                Box::new(FilteredChecker { checker, functions: functions.clone() }) as Box<dyn Checker>
             }));
         }
     }

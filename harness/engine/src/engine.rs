@@ -157,6 +157,6 @@ impl Engine {
     /// The names and options of all targets, workloads and checkers, for parsing scenarios.
     pub fn definitions(&self) -> plugin::PluginCatalog<'_> {
         let Definitions { targets, workloads, checkers } = self.definitions.as_ref();
-        plugin::PluginCatalog { targets, workloads, checkers: checkers }
+        plugin::PluginCatalog { targets, workloads, checkers }
     }
 }

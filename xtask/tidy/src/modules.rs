@@ -97,9 +97,7 @@ impl ModuleTree {
             for path in &module.paths {
                 let to = self.resolve(from, path, 0);
                 // The reader of histories upgrades each event, and the migration builds the reader's types.
-                if from.first().is_some_and(|top| top == "history")
-                    && to.starts_with(&["migration".into(), "history".into()])
-                {
+                if from.starts_with(&["history".into()]) && to.starts_with(&["migration".into()]) {
                     continue;
                 }
                 if let Some(fork) = from.iter().zip(&to).position(|(a, b)| a != b) {

@@ -147,7 +147,7 @@ pub(super) fn order(order: &Order<'_, '_>, deadline: Deadline, memory: usize) ->
         if dead.len().saturating_mul(entry) > memory {
             return OrderSearchResult::Limit { limit: Limit::Memory, placed: best };
         }
-        if steps % 256 == 0 && deadline.passed() {
+        if steps.is_multiple_of(256) && deadline.passed() {
             return OrderSearchResult::Limit { limit: Limit::Time, placed: best };
         }
         let next = (first..sessions).find_map(|session| {

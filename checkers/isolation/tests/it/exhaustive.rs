@@ -93,14 +93,12 @@ fn each_outcome(kind: TransactionKind, shapes: &[&Shape], keys: usize, visit: &m
     let names = ["x", "y", "z"];
     // The values written to each key. A value is the number of its step.
     let mut written: Vec<Vec<i64>> = vec![Vec::new(); keys];
-    let mut number = 0;
     let mut reads = Vec::new();
-    for (writes, key) in shapes.iter().copied().flatten() {
+    for (number, (writes, key)) in (0..).zip(shapes.iter().copied().flatten()) {
         match writes {
             true => written[*key].push(number),
             false => reads.push(*key),
         }
-        number += 1;
     }
     // Registers do not reveal the write order.
     let each =

@@ -34,7 +34,7 @@ fn a_violation_that_needs_no_operations_survives_the_memory_budget() {
         events.iter().for_each(|event| jsonl::write(event, &mut text).unwrap());
         let packed = PackedRun::read(&mut &text[..], 4096).unwrap().unwrap();
         let examiner = Examiner::new(checkers());
-        let decision = examiner.decide(&RunView::packed(&packed).unwrap(), &Settings::default());
+        let decision = examiner.decide(RunView::packed(&packed).unwrap(), &Settings::default());
         let whole = examiner.decide(&Run::new(&events, false).unwrap(), &Settings::default());
         for decision in [&decision, &whole] {
             assert!(decision.violations.iter().map(|violation| &violation.checker).eq(violations), "{decision:?}");

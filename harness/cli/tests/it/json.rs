@@ -75,7 +75,7 @@ fn commands_match_the_schema() {
         .chain(CLUSTER_COMMANDS)
         .chain([&*served])
         .collect();
-    let known = SCHEMA.0["$defs"]["made"]["properties"]["command"]["enum"].as_array().unwrap();
+    let known = SCHEMA.0["$defs"]["envelope"]["properties"]["command"]["enum"].as_array().unwrap();
     let untried: Vec<&Value> = known.iter().filter(|name| !seen.iter().any(|seen| *name == seen)).collect();
     assert!(untried.is_empty(), "{untried:?}");
 }

@@ -193,7 +193,7 @@ impl Driver<'_> {
                     last,
                     end: LogTail::read(&log),
                     log,
-                    note: private_tmp::hidden_socket_note(&cluster),
+                    note: private_tmp::hidden_socket_note(cluster),
                 });
             }
             Some(true) => summary.serving = began.elapsed(),

@@ -187,13 +187,12 @@ impl Checker for LeaseChecker {
     }
 
     fn check(&self, run: &Run<'_>, _: &Settings) -> Report {
-        let examination = check_workload(run, |run| match search(&run.operations) {
+        check_workload(run, |run| match search(&run.operations) {
             Ok(findings) => report(run, findings),
             Err(index) => {
                 let location = operation::location(&run.operations[index]);
                 Report::unsupported(NAME, &location, "it has no time, or no `lease-ms`")
             }
-        });
-        examination
+        })
     }
 }

@@ -72,7 +72,7 @@ fn a_drill_becomes_a_scenario() {
     assert!(operator.text("logs", 0).contains("leader in term"), "nodes log their role changes");
     operator.text("leave n3", 0);
     assert!(operator.text("join n3", 0).contains("n3 is running again"));
-    let refused = operator.text("fault add crash n9", 255);
+    let refused = operator.text("fault add kill n9", 255);
     assert!(refused.contains("nodes are n1 to n3"), "{refused}");
     let recording = finish(operator.command("record"));
     assert!(String::from_utf8_lossy(&recording.stderr).contains("lock operations (3) are omitted"), "{recording:?}");

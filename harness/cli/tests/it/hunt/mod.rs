@@ -209,12 +209,12 @@ fn findings_are_grouped_and_coverage_is_kept() {
 #[test]
 fn every_extra_fault_can_be_asked_for_and_shows_in_the_coverage() {
     let listed = Workspace::new().text("list faults", 0);
-    let known = ["leader", "follower", "candidate", "recovering", "dead node", "nobody", "client"];
+    let known = ["leader", "follower", "candidate", "recovering", "dead node", "no match", "client"];
     for kind in ["power-loss", "slow-disk", "full-disk", "clock-jump", "clock-rate", "slow"] {
         assert!(listed.contains(kind), "{listed}");
         let results =
             hunt(&format!("--target paxos --faults none --also {kind} --duration 2s --rate 50 --seed 1 --runs 20"), 0);
-        let rows: Vec<_> = results["coverage"].as_array().unwrap().iter().filter(|row| row["what"] == kind).collect();
+        let rows: Vec<_> = results["coverage"].as_array().unwrap().iter().filter(|row| row["event"] == kind).collect();
         assert!(rows.iter().any(|row| row["count"].as_u64() > Some(0)), "{kind}: {rows:#?}");
         assert!(rows.iter().all(|row| known.contains(&row["role"].as_str().unwrap())), "{kind}: {rows:#?}");
     }

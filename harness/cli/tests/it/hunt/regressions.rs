@@ -62,7 +62,7 @@ fn a_short_renewal_does_not_shorten_a_lease() {
 fn repeated_fencing_is_not_a_violation() {
     for seed in [53_342, 77_626] {
         let results = clean(&format!("examples/bugs/fenced-restarts.yaml --seed {seed} --runs 1"));
-        let rows = results["coverage"].as_array().unwrap().iter().filter(|row| row["what"] == "fence");
+        let rows = results["coverage"].as_array().unwrap().iter().filter(|row| row["event"] == "fence");
         let fences: u64 = rows.filter_map(|row| row["count"].as_u64()).sum();
         assert!(fences > 20 && results["simulated_s"].as_f64() > Some(20.0), "{results:#}");
     }

@@ -109,8 +109,8 @@ fn a_hunt_is_resumed_only_from_files_of_a_known_format() {
     let resume = format!("{} --resume", hunt("new"));
     for name in ["inputs.json", "checkpoint.json"] {
         let file = format!("new/stale-hunt/latest/{name}");
-        let mut json = sample.json(&file);
-        assert_eq!(json.as_object_mut().unwrap().remove("format"), Some(2.into()), "{name}");
+        let json = sample.json(&file);
+        assert_eq!(json["format"], 2, "{name}");
         std::fs::write(sample.path(&file), r#"{"format": 3, "runs": ["another layout"]}"#).unwrap();
         let refusal = sample.expect(255, &resume).stderr;
         assert!(refusal.contains(&format!("{name}: unsupported format 3")), "{refusal}");

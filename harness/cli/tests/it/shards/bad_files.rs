@@ -40,7 +40,7 @@ fn only_a_complete_set_of_matching_shards_is_valid() {
     check(&workspace, "{}", 255, "not the result file of a shard");
     for (pointer, value, code, message) in [
         ("/finished", json!(false), 2, "shard 2 of 2 is unfinished"),
-        ("/duress_shard", json!(2), 255, "version 2 is not supported"),
+        ("/duress_shard", json!(3), 255, "version 3 is not supported"),
         ("/shard", json!("3/2"), 255, "expected INDEX/COUNT"),
         ("/inputs/the hash of the binary", json!("0"), 255, "the hash of the binary is 0"),
         ("/result/hunt/runs", json!(1), 255, "finished after 1 of 2 runs"),

@@ -23,7 +23,7 @@ pub(crate) fn totals(hunt: &Value) -> Value {
                   simulated_s facts coverage";
     let mut totals = Value::Object(fields.split(' ').map(|field| (field.into(), hunt[field].clone())).collect());
     for finding in hunt["findings"].as_array().unwrap() {
-        totals["findings"][finding["property"].as_str().unwrap()] = json!([finding["seed"], finding["runs"]]);
+        totals["findings"][finding["property"].as_str().unwrap()] = json!([finding["first_seed"], finding["runs"]]);
     }
     totals
 }
@@ -50,7 +50,8 @@ fn merged_shards_equal_one_hunt_and_keep_the_smallest_repro() {
     let hunt = "hunt stale.yaml --seed 5 --runs 100 --keep-going --shrink 0s --no-report";
     let whole = workspace.json(hunt, 1);
     let shard = |index| workspace.json(&format!("{hunt} --shard {index}/3 --jobs {index}"), 1);
-    let size = |output: &Value| ["faults", "operations"].map(|field| output["hunt"]["findings"][0][field].as_u64());
+    let size =
+        |output: &Value| ["faults", "operations"].map(|field| output["hunt"]["findings"][0]["after"][field].as_u64());
     let sizes = [1, 2, 3].map(|index| size(&shard(index)));
     let merged = workspace.json("merge duress-runs/stale-hunt-shards --junit junit.xml", 1);
     assert_eq!(totals(&merged["hunt"]), totals(&whole));
@@ -65,7 +66,7 @@ fn merged_shards_equal_one_hunt_and_keep_the_smallest_repro() {
         workspace.json(&format!("{} --shard {index}/2 --shard-dir first", hunt.replace("--keep-going", "")), 1);
     }
     let first = workspace.json("merge first", 1);
-    assert_eq!(first["hunt"]["findings"][0]["seed"], whole["findings"][0]["seed"]);
+    assert_eq!(first["hunt"]["findings"][0]["first_seed"], whole["findings"][0]["first_seed"]);
     assert_eq!(first["unfinished"], json!([]));
 }
 
@@ -98,7 +99,8 @@ fn a_killed_shard_resumes_from_its_checkpoint() {
 fn shards_with_only_a_time_limit_have_disjoint_seeds() {
     let workspace = stale_workspace();
     let hunt = "hunt stale.yaml --seed 5 --search random --time-limit 1m --shrink 0s --no-report";
-    let seed = |shard| workspace.json(&format!("{hunt} --shard {shard}"), 1)["hunt"]["findings"][0]["seed"].as_u64();
+    let seed =
+        |shard| workspace.json(&format!("{hunt} --shard {shard}"), 1)["hunt"]["findings"][0]["first_seed"].as_u64();
     assert_eq!(["1/3", "3/3"].map(|shard| seed(shard).unwrap() / 100_000_000_000), [0, 2]);
     let timed = workspace.json("hunt s.yaml --time-limit 50ms --shard 1/1", 0);
     assert_eq!(timed["unfinished"], json!([]));

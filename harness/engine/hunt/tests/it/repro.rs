@@ -153,7 +153,7 @@ fn errors_name_the_problem() {
         ("format: 3", "format: 4", "unsupported repro format 4"),
         ("format: 3", "format: 3\n  extra: 3", "unknown field `extra`"),
         ("- n2", "- n9", "unknown host `n9`"),
-        ("    partition:", "    meteorite:", "meteorite"),
+        ("  partition:", "  meteorite:", "meteorite"),
         ("failover: timeout", "failover: prayer", "prayer"),
         ("trace_hash: \"0123456789abcdef\"", "trace_hash: xyz", "16 hexadecimal digits"),
         ("seed: 1", "seed: null", "no `seed`"),

@@ -386,7 +386,7 @@ fn parses_role_triggers() {
     assert_eq!(becomes("{node: n2, becomes: primary}"), ["when n2 becomes leader + 300ms"]);
     assert_eq!(becomes("{node: n2, becomes: leader, nth: 2}"), ["when n2 becomes leader for the 2nd time + 300ms"]);
     assert_eq!(becomes("{becomes: down}"), becomes("{node: any, becomes: down}"));
-    assert_eq!(becomes("{becomes: follower}"), ["when any node becomes backup + 300ms"]);
+    assert_eq!(becomes("{becomes: follower}"), ["when any node becomes follower + 300ms"]);
     assert_eq!(becomes("{operations: 500}"), ["after 500 operations + 300ms"]);
     assert_eq!(
         begins("  - {when: {becomes: candidate}, times: 3, lasts: 1s, pause: one}"),

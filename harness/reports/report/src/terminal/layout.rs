@@ -82,12 +82,11 @@ fn is_preformatted(line: &str) -> bool {
 
 /// The hanging indent: the start of the last column in the first half of the width, or else the line's indent plus two.
 fn hanging_indent(line: &str, width: usize) -> usize {
-    let mut column = 0;
     let mut gap = 0;
     let mut first = None;
     let mut last = 0;
     // Colour codes have no width.
-    for c in anstream::adapter::strip_str(line).flat_map(str::chars) {
+    for (column, c) in anstream::adapter::strip_str(line).flat_map(str::chars).enumerate() {
         if c == ' ' {
             gap += 1;
         } else {
@@ -97,7 +96,6 @@ fn hanging_indent(line: &str, width: usize) -> usize {
             }
             gap = 0;
         }
-        column += 1;
     }
     if last > 0 { last } else { first.unwrap_or(0) + 2 }
 }

@@ -211,7 +211,7 @@ fn decimal(bits: u128) -> Option<Json> {
     let biased = (bits >> COEFFICIENT_BITS) as i32 % (1 << 14);
     // Infinities, NaNs and non-canonical encodings begin with two set bits.
     let mut exponent = (biased >> 12 != 0b11).then_some(biased - DECIMAL_BIAS)?;
-    while exponent < 0 && coefficient % 10 == 0 {
+    while exponent < 0 && coefficient.is_multiple_of(10) {
         (coefficient, exponent) = (coefficient / 10, exponent + 1);
     }
     let sign = if bits >> 127 == 1 && coefficient > 0 { "-" } else { "" };
