@@ -88,14 +88,16 @@ pub struct Finding {
     pub reproduced: usize,
 
     /// The repro file, if the hunt stores files.
-    #[serde(rename = "repro")]
+    #[serde(rename = "repro", serialize_with = "serialize_path")]
     pub path: Option<PathBuf>,
     /// The history file. State machines have one only if the violation is not repeatable.
-    #[serde(rename = "history")]
+    #[serde(rename = "history", serialize_with = "serialize_path")]
     pub history_path: Option<PathBuf>,
     /// For processes, the directory of the run that was shrunk.
+    #[serde(serialize_with = "serialize_path")]
     pub first_run: Option<PathBuf>,
     /// For processes, the directory of a failing run of the repro.
+    #[serde(serialize_with = "serialize_path")]
     pub run: Option<PathBuf>,
     /// The shell command that replays the repro file. Empty if there is no file.
     pub replay: String,
@@ -196,6 +198,11 @@ impl Default for Finding {
             kept: KeptRun::Nothing,
         }
     }
+}
+
+/// Serializes a path whose name need not be UTF-8, which serde refuses.
+pub fn serialize_path<S: serde::Serializer>(path: &Option<PathBuf>, serializer: S) -> Result<S::Ok, S::Error> {
+    path.as_ref().map(|path| path.to_string_lossy()).serialize(serializer)
 }
 
 impl Finding {

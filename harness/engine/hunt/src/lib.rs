@@ -66,7 +66,7 @@ pub use executor::{
     Capabilities, Control, Example, Executor, GRACE, HuntProgress, Measurements, Origin, Purpose, RunResult, Task,
     Variation, Worker, WorkerError,
 };
-pub use finding::{CaseSize, Consequence, Finding, stored as stored_findings};
+pub use finding::{CaseSize, Consequence, Finding, serialize_path, stored as stored_findings};
 pub use kept::KeptRun;
 pub use known::{KnownRuns, KnownTotals, is_known, remove_known};
 pub use machine_repro::MachineRepro;

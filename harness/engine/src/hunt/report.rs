@@ -49,8 +49,10 @@ pub struct HuntReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub real: Option<RealHuntRow>,
     /// The directory of the hunt, if it stores files.
+    #[serde(serialize_with = "duress_hunt::serialize_path")]
     pub directory: Option<PathBuf>,
     /// The repro file of the first run of state machines without a verdict.
+    #[serde(serialize_with = "duress_hunt::serialize_path")]
     pub first_unknown_repro: Option<PathBuf>,
     /// The HTML report. `hunt.json` omits this field.
     pub report: Option<String>,

@@ -123,9 +123,10 @@ fn fsync_of_a_new_file_is_enough_on_ext4_but_not_under_posix() {
     let posix = Run::of_store("fsync", "model: posix");
     posix.expect("linearizable", "invalid");
     // The directory is lost too, although the server created it before the workload started.
-    let explanation = &posix.expect("faults-proven", "valid")["explanation"];
+    let report = posix.expect("faults-proven", "valid");
+    let explanation = &report["explanation"];
     assert!(explanation[0].as_str().unwrap().contains("n1: store/ (creation)"), "{explanation}");
-    assert_eq!(explanation[1], "Power losses used the posix disk model.");
+    assert_eq!(report["caveats"][0], "Power losses used the posix disk model.");
 }
 
 #[requires("userns", "fuse", "python3")]

@@ -95,8 +95,8 @@ fn drift_lasts_until_the_end_of_every_run() {
     for line in workspace.read("c/paxos-register-1.jsonl").lines() {
         let case: Value = serde_json::from_str(line).unwrap();
         let time = |text: &Value| duress_core::plugin::duration::parse(text.as_str().unwrap()).unwrap();
-        for fault in case["schedule"].as_array().unwrap().iter().filter(|row| row["fault"]["clock-rate"].is_object()) {
-            assert!(time(&fault["at"]) + time(&fault["lasts"]) >= time(&case["duration"]), "{line}");
+        for fault in case["schedule"].as_array().unwrap().iter().filter(|row| row["clock-rate"].is_object()) {
+            assert!(time(&fault["at"]) + time(&fault["duration"]) >= time(&case["duration"]), "{line}");
             drifts += 1;
         }
     }
@@ -118,7 +118,7 @@ fn a_corpus_is_shared_and_validated() {
     let line = stored.lines().find(|line| line.contains("\"n1\"")).unwrap();
     for (damaged, problem) in [
         (line[..line.len() / 2].to_owned(), "EOF"),
-        (line.replace("\"format\":1", "\"format\":9"), "format 9"),
+        (line.replace("\"format\":2", "\"format\":9"), "format 9"),
         (line.replace("\"n1\"", "\"n77\"").replace("\"n2\"", "\"n77\""), "n77"),
     ] {
         workspace.write("corpus/other.jsonl", &format!("{line}\n{damaged}\n"));

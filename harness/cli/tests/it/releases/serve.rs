@@ -145,16 +145,16 @@ fn a_matrix_or_a_boundary_search_resolves_no_failure() {
 fn a_validation_is_shown_only_if_its_format_is_known() {
     let sample = Sample::of("33621d4");
     sample.expect(1, "validate scenarios/stale.yaml --time-limit 5s --jobs 1 --runs-dir new");
-    assert_eq!(sample.json("new/stale-validate/latest/validate.json")["format"], 1);
+    assert_eq!(sample.json("new/stale-validate/latest/validate.json")["format"], 2);
     for (name, from) in [("bundled", "bundled"), ("redis", "redis"), ("later", "bundled")] {
         copy(&sample.path(&format!("validations/{from}")), &sample.path(&format!("store/{name}-validate/{TIME}")));
     }
-    let later = r#"{"format": 2, "verdict": "valid", "summary": "misread", "findings": []}"#;
+    let later = r#"{"format": 3, "verdict": "valid", "summary": "misread", "findings": []}"#;
     std::fs::write(sample.path(&format!("store/later-validate/{TIME}/validate.json")), later).unwrap();
     let server = Server::start(&sample, "store");
     server.shows(&format!("/runs/bundled-validate/{TIME}/report.html"), "registers not linearizable");
     server.shows("/?outcome=bug", "redis-validate");
     let (status, refusal) = server.send(&format!("GET /runs/later-validate/{TIME}/report.html"));
-    assert!(status != 200 && refusal.contains("unsupported format 2"), "{refusal}");
-    server.shows("/?outcome=inconclusive", "unsupported format 2");
+    assert!(status != 200 && refusal.contains("unsupported format 3"), "{refusal}");
+    server.shows("/?outcome=inconclusive", "unsupported format 3");
 }

@@ -50,7 +50,7 @@ fn a_c_program_notices_no_breakpoint_and_a_resumed_hunt_keeps_its_blocks() {
     // A curve needs three points.
     let first = assert_covered(&workspace, "traps", "--runs 3", 30);
     assert!(workspace.read(first["report"].as_str().unwrap()).contains("basic blocks reached"));
-    let resumed = &assert_covered(&workspace, "traps", "--runs 4 --resume --no-report", 30)["real"];
+    let resumed = assert_covered(&workspace, "traps", "--runs 4 --resume --no-report", 30);
 
     let new_blocks = |line: &str| {
         let run: Value = serde_json::from_str(line).unwrap();
@@ -60,7 +60,7 @@ fn a_c_program_notices_no_breakpoint_and_a_resumed_hunt_keeps_its_blocks() {
     let journal = workspace.read(&format!("{}/runs.jsonl", resumed["directory"].as_str().unwrap()));
     let counts: Vec<u64> = journal.lines().map(new_blocks).collect();
     assert!(counts[0] >= 30 && counts[3] < 10, "{counts:?}");
-    assert_eq!(resumed["blocks_reached"], counts.iter().sum::<u64>(), "{counts:?}");
+    assert_eq!(resumed["real"]["blocks_reached"], counts.iter().sum::<u64>(), "{counts:?}");
 }
 
 #[requires("userns")]

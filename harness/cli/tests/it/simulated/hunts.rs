@@ -65,7 +65,7 @@ fn a_finding_is_shrunk_and_replays_exactly_until_its_program_changes() {
     workspace.write("idle.repro.yaml", &Vec::from_iter(idle).join("\n"));
     // The search is the default for a repro of another build.
     workspace
-        .write("idle.repro.yaml", &workspace.read("idle.repro.yaml").replace(r#""version":""#, r#""version":"old "#));
+        .write("idle.repro.yaml", &workspace.read("idle.repro.yaml").replace(r#"version: ""#, r#"version: "old "#));
     let missed = workspace.json("replay idle.repro.yaml --allow-programs", 1);
     assert_eq!((&missed["counts"]["shown"], &missed["still_occurs"]), (&json!(0), &json!(true)), "{missed:#}");
     assert!(std::path::Path::new(missed["search"]["repro"].as_str().unwrap()).is_file());

@@ -93,8 +93,8 @@ fn a_regression_test_passes_only_after_a_fix_that_its_runs_reach() {
     }
     here.shell("sed -i s/n1/n7/g duress-seeds/*.repros.jsonl");
     assert!(here.text(&format!("{HUNT} --shrink 0s"), 2).contains("no longer fits"));
-    here.write("damaged.yaml", &here.read("bug.repro.yaml").replace(r#""shown":"#, r#""shown":-"#));
-    assert!(here.text("replay damaged.yaml --allow-programs", 255).contains("the record is damaged"));
+    here.write("damaged.yaml", &here.read("bug.repro.yaml").replace("{shown: ", "{shown: -"));
+    assert!(here.text("replay damaged.yaml --allow-programs", 255).contains("rate.shown"));
     // A plain replay of a bundle runs the recorded program, and one of a repro the checkout's.
     assert_eq!(here.json("replay bug.zip --allow-programs", 1)["same_run"], true);
     let replay = here.json("replay bug.repro.yaml --allow-programs", 2);
