@@ -34,7 +34,6 @@ mod ranges;
 mod server;
 mod tree;
 mod volume;
-mod wire;
 mod writeback_errors;
 
 pub use data::change_data;
@@ -42,7 +41,7 @@ pub use delay::Latency;
 pub use error::DiskError;
 pub use intercept::{call_handler, intercept_calls};
 pub use isolated_thread::on_isolated_thread;
-pub use mount::{FuseDisk, open_device, take_syncfs_error};
+pub use mount::{DEVICE, FuseDisk, open_device, take_syncfs_error};
 pub use outside::OutsideFiles;
 pub use overlays::{Overlay, OverlayDevices};
 pub use probe::Prober;
@@ -52,4 +51,3 @@ pub use volume::{
     DirectCall, DirectCalls, DirectOperation, DiskConditions, DiskCounters, FlippedBit, InterruptedWrite, LossReport,
     LossTotals, LostChange, LostPath, Model, PowerCut, SyncBehavior, VirtualClock,
 };
-pub use wire::DEVICE;

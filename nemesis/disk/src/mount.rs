@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use duress_core::seed::Seed;
 use duress_deploy_api::disks::{DiskEffect, DiskRule, RuleReport};
+use fuser::{Config, Notifier, Session, SessionACL};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use parking_lot::Mutex;
 
@@ -23,7 +24,10 @@ use crate::delay::{Delays, Latency};
 use crate::overlays::OverlayDevices;
 use crate::server::{Server, Shared};
 use crate::volume::{DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, Model, PowerCut, Volume};
-use crate::{DirectCalls, DiskError, OutsideFiles, VirtualClock, on_isolated_thread, wire};
+use crate::{DirectCalls, DiskError, OutsideFiles, VirtualClock, on_isolated_thread};
+
+/// The path of the FUSE device.
+pub const DEVICE: &str = "/dev/fuse";
 
 /// How long to wait for the server threads after unmounting.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -40,6 +44,7 @@ pub struct FuseDisk {
     /// The overlays of the container whose writable layer is on this disk.
     pub(crate) overlays: Mutex<OverlayDevices>,
     shared: Arc<Shared>,
+    notifier: Notifier,
     /// `None` unless the node's other files are [watched](FuseDisk::watch_outside_files).
     pub(crate) outside: Mutex<Option<OutsideFiles>>,
     /// The server threads.
@@ -55,7 +60,7 @@ pub fn open_device() -> Result<OwnedFd, DiskError> {
         .read(true)
         .write(true)
         .custom_flags(libc::O_CLOEXEC)
-        .open(wire::DEVICE)
+        .open(DEVICE)
         .map(OwnedFd::from)
         .map_err(|source| DiskError::Device { source })
 }
@@ -115,13 +120,25 @@ impl FuseDisk {
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(Some("duress-disk"), directory, Some("fuse.duress"), flags, Some(options.as_str()))
             .map_err(|errno| DiskError::io("mount a disk over", directory)(errno.into()))?;
-        let shared = Arc::new(Shared { device: device.into(), delays: Delays::default(), volume });
+        let shared = Arc::new(Shared { delays: Delays::default(), volume });
         let server = Server::new(Arc::clone(&shared), cached);
+        let session = Session::from_fd(server, device, SessionACL::All, Config::default()).map_err(|error| {
+            let _ = umount2(directory, MntFlags::MNT_DETACH);
+            DiskError::io("serve a disk over", directory)(error)
+        })?;
         let delayed = Arc::clone(&shared);
         // If a thread fails to start, dropping the disk unmounts it.
-        let (overlays, outside, threads) = Default::default();
-        let mut disk = FuseDisk { directory: directory.to_path_buf(), device: 0, overlays, shared, outside, threads };
-        disk.spawn("disk", move || server.run())?;
+        let mut disk = FuseDisk {
+            directory: directory.to_path_buf(),
+            device: 0,
+            overlays: Mutex::default(),
+            shared,
+            notifier: session.notifier(),
+            outside: Mutex::default(),
+            threads: Mutex::default(),
+        };
+        // A session ends when its connection does, so no caller is left to receive its error.
+        disk.spawn("disk", move || drop(session.run()))?;
         disk.spawn("slow disk", move || delayed.delays.run())?;
         disk.device = on_isolated_thread(|| directory.metadata()).map_err(DiskError::io("inspect", directory))?.dev();
         Ok(disk)

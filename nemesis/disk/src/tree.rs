@@ -64,18 +64,6 @@ pub(crate) enum InodeKind {
     Special(u32),
 }
 
-impl InodeKind {
-    /// The `S_IFMT` bits of its mode.
-    pub(crate) fn file_type(&self) -> u32 {
-        match self {
-            InodeKind::File(_) => libc::S_IFREG,
-            InodeKind::Directory(_) => libc::S_IFDIR,
-            InodeKind::Link(_) => libc::S_IFLNK,
-            InodeKind::Special(file_type) => *file_type,
-        }
-    }
-}
-
 /// The ownership and permissions of an inode.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Owner {

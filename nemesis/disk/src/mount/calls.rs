@@ -9,8 +9,8 @@ use nix::errno::Errno;
 use super::FuseDisk;
 use crate::content::PAGE;
 use crate::delay::Release;
+use crate::server::TAKE_DISK_ERROR;
 use crate::volume::InterruptedWrite;
-use crate::wire::TAKE_DISK_ERROR;
 
 impl FuseDisk {
     /// Does the work of a program's `syncfs` (with `can_fail`) or `sync`. Blocks while the disk is slow, or until the
