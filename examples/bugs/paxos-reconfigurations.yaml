@@ -17,6 +17,6 @@ workload:
   keys: 2
 
 faults:
-  kinds: [add-node, remove-node, replace-node, partition, crash]
+  kinds: [add-node, remove-node, replace-node, partition, kill]
   overlap: 3
   clients: split

@@ -9,11 +9,11 @@ use raft_rs_example::TARGETS;
 const POWER_LOSS: &str = "
 target: {kind: raft-rs}
 workload: {kind: register, concurrency: 4, rate: 100}
-time: 3s
+duration: 3s
 faults:
-  - {at: 500ms, lasts: 1s, slow-disk: {who: [n2, n3], by: 100ms}}
+  - {at: 500ms, duration: 1s, slow-disk: {hosts: [n2, n3], by: 100ms}}
   - {at: 1s, duration: 1500ms, kill: n1}
-  - {at: 1s, lasts: 200ms, power-loss: [n2, n3]}
+  - {at: 1s, duration: 200ms, power-loss: [n2, n3]}
 ";
 
 fn assert_valid(scenario: &ScenarioBuilder) -> Result<(), duress::Error> {

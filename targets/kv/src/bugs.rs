@@ -131,7 +131,7 @@ impl Trigger {
     /// A human-readable name.
     pub fn name(self) -> &'static str {
         match self {
-            Trigger::Crash => "crash",
+            Trigger::Crash => "kill",
             Trigger::PowerLoss => "power loss",
             Trigger::Partition => "partition",
             Trigger::Pause => "pause",

@@ -72,8 +72,8 @@ fn fault_totals_come_from_the_plan() {
 #[test]
 fn an_abandoned_fault_of_an_old_history_is_recognized() {
     let stored = [
-        r#"{"time":1,"type":"fault","fault":1,"stage":"start","kind":"crash","what":"crash: not injected: no leader"}"#,
-        r#"{"time":1,"type":"evidence","fault":1,"stage":"start","proven":false,"what":"crash: not injected: no leader"}"#,
+        r#"{"time":1,"type":"fault","fault":1,"stage":"start","kind":"kill","what":"kill: not injected: no leader"}"#,
+        r#"{"time":1,"type":"evidence","fault":1,"stage":"start","proven":false,"what":"kill: not injected: no leader"}"#,
     ];
     let report =
         examine(FaultsVerified, &jsonl::read((stored.join("\n") + "\n").as_bytes()).unwrap().events).results.reports;

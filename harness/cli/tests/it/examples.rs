@@ -110,10 +110,10 @@ fn paxos_passes_every_workload() {
         ("unique-ids", "unique-ids"),
         ("multi-register", "multi-register"),
     ] {
-        simulated(&format!("--workload {workload} --faults partition,crash,pause --duration 5s --nodes 3 --rate 200"))
+        simulated(&format!("--workload {workload} --faults partition,kill,pause --duration 5s --nodes 3 --rate 200"))
             .valid(checker);
     }
-    simulated("--workload lock --faults partition,crash,pause --duration 5s --nodes 3").valid("mutual-exclusion");
+    simulated("--workload lock --faults partition,kill,pause --duration 5s --nodes 3").valid("mutual-exclusion");
 }
 
 #[test]

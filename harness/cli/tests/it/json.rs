@@ -143,7 +143,7 @@ fn bisect_finds_the_first_bad_commit() {
     };
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     let scenario = |quorum: u8| {
-        format!("target: {{kind: quorum, nodes: 3, write_quorum: {quorum}, read_quorum: {quorum}}}\ntime: 1s\n")
+        format!("target: {{kind: quorum, nodes: 3, write_quorum: {quorum}, read_quorum: {quorum}}}\nduration: 1s\n")
     };
     git(&["init", "--quiet"]);
     for (number, quorum) in [2, 2, 2, 1, 1, 1, 1].into_iter().enumerate() {

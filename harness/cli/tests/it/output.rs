@@ -201,7 +201,7 @@ fn commands_work_in_a_directory_whose_name_is_not_utf8() {
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join(OsStr::from_bytes(b"it's \xff"));
     std::fs::create_dir(&directory).unwrap();
-    let scenario = "{name: s, seed: 1, target: {kind: quorum, read_quorum: 1, write_quorum: 1}, time: 1s}";
+    let scenario = "{name: s, seed: 1, target: {kind: quorum, read_quorum: 1, write_quorum: 1}, duration: 1s}";
     std::fs::write(directory.join("s.yaml"), scenario).unwrap();
     std::fs::write(directory.join("suite.yaml"), "runs: [{scenario: s.yaml, backend: sim}]").unwrap();
     // `@` stands for the directory.

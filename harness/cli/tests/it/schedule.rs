@@ -44,7 +44,7 @@ fn a_seed_has_one_timetable() {
 
 #[test]
 fn dependent_faults_show_their_earliest_time() {
-    let steps = "faults=[{at: 2s, sequence: [{lasts: 3s, crash: n1}, {after: 500ms, lasts: 1s, pause: n2}]}]";
+    let steps = "faults=[{at: 2s, sequence: [{duration: 3s, kill: n1}, {after: 500ms, duration: 1s, pause: n2}]}]";
     let output =
         stdout(&["schedule", "--target", "paxos", "--seed", "1", "--set", steps, "--set", "limits.heal=quorum"]);
     assert!(output.contains("when fault 1 ends + 500ms (5500ms at the earliest)"), "{output}");
@@ -57,7 +57,7 @@ fn dependent_faults_show_their_earliest_time() {
 #[test]
 fn rejects_an_invalid_scenario() {
     let output =
-        duress(&["schedule", "--set", "faults=[{when: {ends: nothing}, lasts: 1s, crash: one}]"]).output().unwrap();
+        duress(&["schedule", "--set", "faults=[{when: {ends: nothing}, duration: 1s, kill: one}]"]).output().unwrap();
     assert_eq!(output.status.code(), Some(255));
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(text.contains("unknown fault name `nothing`"), "{text}");

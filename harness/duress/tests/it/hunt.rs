@@ -82,7 +82,7 @@ fn concurrent_hunts_keep_their_own_plugins() {
 
 #[test]
 fn setters_override_yaml() {
-    let yaml = duress::scenario(TARGETS).yaml("target: {kind: registers, nodes: 2}\nseed: 9\ntime: 4s");
+    let yaml = duress::scenario(TARGETS).yaml("target: {kind: registers, nodes: 2}\nseed: 9\nduration: 4s");
     let scenario = yaml.nodes(3).time(Duration::from_millis(1_500)).faults(&[]).build().unwrap();
     assert_eq!((scenario.target.nodes(), scenario.seed, scenario.duration.as_millis()), (3, Some(9), 1_500));
     assert_eq!(duress::scenario(TARGETS).build().unwrap().seed, Some(1));

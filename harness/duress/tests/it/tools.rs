@@ -36,7 +36,7 @@ fn a_suite_compares_results_with_expectations_and_its_runs_have_reports() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(
         folder.path().join("s.yaml"),
-        "{target: registers, time: 1s, faults: none, workload: {kind: register, rate: 50}}",
+        "{target: registers, duration: 1s, faults: none, workload: {kind: register, rate: 50}}",
     )
     .unwrap();
     let run = |entries: &str| {

@@ -154,7 +154,7 @@ fn run_checks(engine: &Engine, subject: &Subject<'_>) -> Result<Vec<Check>, Fail
         }
     }
     let mut checks = Vec::new();
-    let changes = ["faults=none", "time=3s", "limits.heal=null"].map(String::from);
+    let changes = ["faults=none", "duration=3s", "limits.heal=null"].map(String::from);
     let Some(baseline) = checked_trial(engine, subject, &changes, "", &mut checks)? else { return Ok(checks) };
     checks.push(starts(&baseline));
     if baseline.failed.is_some() {

@@ -87,7 +87,7 @@ pub fn experiments(
     } else {
         "faults=none".into()
     };
-    Ok([split, with(&["clients=4", "time=6s", &faults])?])
+    Ok([split, with(&["clients=4", "duration=6s", &faults])?])
 }
 
 /// Runs the [`experiments`] with `real`, or else with `sampler`.

@@ -23,7 +23,7 @@ fn plugins_work_in_the_simulator_and_the_model_checker() {
 fn plugins_work_on_real_processes() {
     const RUN: &str = "run --duration 2s --rate 100 --seed 1";
     let program = TestProgram::example("template-plugins");
-    program.assert_valid(&format!("{RUN} --target template-target --faults partition,crash"), "linearizable");
-    program.assert_valid(&format!("{RUN} --backend template-backend --faults crash"), "linearizable");
+    program.assert_valid(&format!("{RUN} --target template-target --faults partition,kill"), "linearizable");
+    program.assert_valid(&format!("{RUN} --backend template-backend --faults kill"), "linearizable");
     program.expect(&format!("{RUN} --backend template-backend"), 254, &["faults on links"]);
 }

@@ -71,8 +71,11 @@ fn the_report_of_a_drill_describes_its_recorded_faults_and_duration() {
     let page = report(folder.path());
     let run = page.parent().unwrap();
     // `duress up` stores a scenario like this one, and a log of manual faults.
-    std::fs::write(run.join("scenario.yaml"), "name: drill\ntarget: {kind: primary-backup}\ntime: 24h\nfaults: none\n")
-        .unwrap();
+    std::fs::write(
+        run.join("scenario.yaml"),
+        "name: drill\ntarget: {kind: primary-backup}\nduration: 24h\nfaults: none\n",
+    )
+    .unwrap();
     std::fs::write(run.join("by-hand.jsonl"), "").unwrap();
     // Without a log the run counts as simulated, and its report would simulate all 24 hours.
     std::fs::write(run.join("duress.log"), "").unwrap();

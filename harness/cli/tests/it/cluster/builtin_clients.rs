@@ -27,7 +27,7 @@ target:
     sentinel: {master: main, on: [sentinel]}
     redis: {add: "SADD {key} {value}", remove: "SREM {key} {value}", contains: "SISMEMBER {key} {value}"}
 workload: {kind: set-removes, rate: 100}
-time: 1s
+duration: 1s
 faults: none
 "#;
 
@@ -97,7 +97,7 @@ target:
     secure: {run: {http: GET /health}, expect: success}
     plain: {run: {http: GET /health, port: 2381}, expect: success}
 workload: {kind: register, rate: 100}
-time: 1s
+duration: 1s
 faults: none
 "#;
 

@@ -7,13 +7,13 @@ use crate::support::real;
 /// Every kind, on nodes and on a client host, some of them overlapping; and a node that is
 /// restarted while its clock is wrong.
 const EVERY_KIND: &str = "faults=[
-    {at: 500ms, lasts: 4s, clock-jump: {who: n1, by: 60s}},
-    {at: 1s, lasts: 500ms, crash: n1},
-    {at: 3s, lasts: 1s, clock-jump: {who: n1, by: -1s}},
-    {at: 500ms, lasts: 2s, clock-rate: {who: n2, by: 1.5x, clocks: all}},
-    {at: 1500ms, lasts: 500ms, clock-freeze: {who: n2, clocks: monotonic}},
-    {at: 2s, lasts: 1s, clock-strobe: {who: n3, by: -200ms, every: 10ms}},
-    {at: 3s, lasts: 1s, clock-rate: {who: c1, by: -500ppm, clocks: monotonic}}]";
+    {at: 500ms, duration: 4s, clock-jump: {hosts: n1, by: 60s}},
+    {at: 1s, duration: 500ms, kill: n1},
+    {at: 3s, duration: 1s, clock-jump: {hosts: n1, by: -1s}},
+    {at: 500ms, duration: 2s, clock-rate: {hosts: n2, by: 1.5x, clocks: all}},
+    {at: 1500ms, duration: 500ms, clock-freeze: {hosts: n2, clocks: monotonic}},
+    {at: 2s, duration: 1s, clock-strobe: {hosts: n3, by: -200ms, every: 10ms}},
+    {at: 3s, duration: 1s, clock-rate: {hosts: c1, by: -500ppm, clocks: monotonic}}]";
 
 #[requires("userns")]
 #[test]

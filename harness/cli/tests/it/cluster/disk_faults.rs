@@ -8,19 +8,19 @@ use crate::support::{Workspace, binary_path, finish, real, root, share_machine, 
 const EVERY_KIND: &str = "
 target: {kind: paxos, nodes: 5}
 workload: {kind: register, concurrency: 6, rate: 300}
-time: 6s
+duration: 6s
 faults:
-  - {at: 300ms, lasts: 700ms, slow-disk: {who: n1, by: 20ms}}
-  - {at: 300ms, lasts: 700ms, sync-lies: n2}
-  - {at: 1400ms, lasts: 700ms, read-only-disk: n1}
-  - {at: 1400ms, lasts: 700ms, sync-fails: n2}
-  - {at: 2500ms, lasts: 800ms, read-error: n3}
-  - {at: 2600ms, lasts: 300ms, crash: n3}
-  - {at: 2500ms, lasts: 800ms, bit-flip: n4}
-  - {at: 2600ms, lasts: 300ms, crash: n4}
-  - {at: 3800ms, lasts: 400ms, full-disk: n1}
-  - {at: 3800ms, lasts: 400ms, power-loss: n5}
-  - {at: 4600ms, lasts: 400ms, power-loss: {who: n5, torn: true}}
+  - {at: 300ms, duration: 700ms, slow-disk: {hosts: n1, by: 20ms}}
+  - {at: 300ms, duration: 700ms, sync-lies: n2}
+  - {at: 1400ms, duration: 700ms, read-only-disk: n1}
+  - {at: 1400ms, duration: 700ms, sync-fails: n2}
+  - {at: 2500ms, duration: 800ms, read-error: n3}
+  - {at: 2600ms, duration: 300ms, kill: n3}
+  - {at: 2500ms, duration: 800ms, bit-flip: n4}
+  - {at: 2600ms, duration: 300ms, kill: n4}
+  - {at: 3800ms, duration: 400ms, full-disk: n1}
+  - {at: 3800ms, duration: 400ms, power-loss: n5}
+  - {at: 4600ms, duration: 400ms, power-loss: {hosts: n5, torn: true}}
 ";
 
 #[requires("userns", "fuse")]
@@ -40,7 +40,7 @@ fn ignored_syncs_lose_acknowledged_writes() {
 /// Linux marks pages as clean when their sync fails. A node that reads them back from the cache and relies on
 /// the next sync loses them in a power loss.
 const FAILED_SYNC: &str =
-    "faults=[{at: 500ms, lasts: 300ms, sync-fails: all}, {at: 2s, lasts: 300ms, power-loss: all}]";
+    "faults=[{at: 500ms, duration: 300ms, sync-fails: all}, {at: 2s, duration: 300ms, power-loss: all}]";
 
 #[requires("userns", "fuse")]
 #[test]

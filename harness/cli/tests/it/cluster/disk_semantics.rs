@@ -89,8 +89,8 @@ target:
       read: {{request: 'GET /{{key}}', value: body}}
       write: {{request: 'PUT /{{key}}', body: '{{value}}'}}
 workload: {{kind: register, rate: 100}}
-time: 1500ms
-faults: [{{at: 1200ms, lasts: 200ms, power-loss: {{who: all, {keys}}}}}]
+duration: 1500ms
+faults: [{{at: 1200ms, duration: 200ms, power-loss: {{hosts: all, {keys}}}}}]
 "
         );
         Run::of(&scenario, "local")
@@ -243,10 +243,10 @@ fn faults_are_healed_while_their_probes_are_still_waiting() {
     let scenario = "
 target: {kind: paxos, nodes: 5}
 workload: {kind: register, rate: 100}
-time: 3s
+duration: 3s
 faults:
-  - {at: 100ms, lasts: 2500ms, slow-disk: {who: [n1, n2], by: 60s}}
-  - {at: 1s, lasts: 200ms, power-loss: n1}
+  - {at: 100ms, duration: 2500ms, slow-disk: {hosts: [n1, n2], by: 60s}}
+  - {at: 1s, duration: 200ms, power-loss: n1}
 ";
     let run = Run::of(scenario, "local");
     run.expect("faults-proven", "valid");
@@ -263,10 +263,10 @@ faults:
 #[test]
 fn a_partition_shorter_than_its_probes_is_still_proven() {
     let _machine = share_machine();
-    let faults = "[{at: 100ms, lasts: 1ms, partition: halves}]";
+    let faults = "[{at: 100ms, duration: 1ms, partition: halves}]";
     let run = Run::of(
         &format!(
-            "{{target: {{kind: paxos, nodes: 3}}, workload: {{kind: register, rate: 300}}, time: 1500ms, faults: {faults}}}"
+            "{{target: {{kind: paxos, nodes: 3}}, workload: {{kind: register, rate: 300}}, duration: 1500ms, faults: {faults}}}"
         ),
         "local",
     );

@@ -23,7 +23,7 @@ fn scenario(folder: &Path, node: &str, more: &str) -> PathBuf {
     let client = format!("  client:\n    command: [sh, -c, '{answer}']\n");
     let target = format!("target:\n  kind: exec\n  nodes: 2\n  command: [sh, -c, '{node}']\n{client}{more}");
     let path = folder.join("shell.yaml");
-    let rest = "workload: {kind: register, rate: 50, mix: {read: 1}}\ntime: 2s\nfaults: []\n";
+    let rest = "workload: {kind: register, rate: 50, mix: {read: 1}}\nduration: 2s\nfaults: []\n";
     std::fs::write(&path, format!("{target}{rest}")).unwrap();
     path
 }
@@ -59,7 +59,7 @@ fn faults_can_select_a_group() {
         "  groups: {store: {nodes: 2, command: [sh, -c, 'echo I am {name}, {index} of {store}; exec sleep 1000']}}\n";
     let path = scenario(folder.path(), "echo behind me are {store/ /{name}}; exec sleep 1000", store);
     let out = folder.path().to_str().unwrap();
-    let crash = "faults=[{at: 500ms, lasts: 500ms, crash: store}]";
+    let crash = "faults=[{at: 500ms, duration: 500ms, kill: store}]";
     let args = ["run", "-v", path.to_str().unwrap(), "--seed", "1", "--runs-dir", out, "--set", crash];
     let output = finish(duress(&args));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -83,7 +83,7 @@ fn nodes_are_stopped_gracefully_before_being_killed() {
   groups: {deaf: {command: [sh, -c, "trap \"\" INT; exec sleep 1000"], stop: {signal: INT, within: 300ms}}}
 "#;
     let path = scenario(folder.path(), node, more);
-    let faults = "faults=[{at: 500ms, lasts: 300ms, shutdown: [n1, deaf1]}]";
+    let faults = "faults=[{at: 500ms, duration: 300ms, shutdown: [n1, deaf1]}]";
     let args = [
         "run",
         "-v",

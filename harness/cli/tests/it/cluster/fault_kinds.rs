@@ -25,17 +25,17 @@ pub(crate) fn scripted(kind: Kind) -> &'static str {
         Kind::BlackHole => "black-hole: {links: [[n1, n2]], above: 576}",
         Kind::Reset => "reset: {links: [[n1, n3]]}",
         Kind::Flap => "flap: {links: [[n2, n3]], every: 50ms}",
-        Kind::Slow => "slow: {who: n2, share: 20%}",
-        Kind::CrashLoop => "crash-loop: {who: n2, every: 20ms}",
-        Kind::Memory => "memory: {who: n3, headroom: 1MB}",
-        Kind::Descriptors => "descriptors: {who: n3, spare: 1}",
+        Kind::Slow => "slow: {hosts: n2, share: 20%}",
+        Kind::CrashLoop => "crash-loop: {hosts: n2, every: 20ms}",
+        Kind::Memory => "memory: {hosts: n3, headroom: 1MB}",
+        Kind::Descriptors => "descriptors: {hosts: n3, spare: 1}",
         Kind::NewAddress => "new-address: n1",
-        Kind::ClockJump => "clock-jump: {who: n1, by: -500ms}",
-        Kind::ClockRate => "clock-rate: {who: n2, by: 2000ppm, clocks: all}",
-        Kind::ClockStrobe => "clock-strobe: {who: n3, by: 200ms, every: 10ms}",
-        Kind::ClockFreeze => "clock-freeze: {who: n2}",
+        Kind::ClockJump => "clock-jump: {hosts: n1, by: -500ms}",
+        Kind::ClockRate => "clock-rate: {hosts: n2, by: 2000ppm, clocks: all}",
+        Kind::ClockStrobe => "clock-strobe: {hosts: n3, by: 200ms, every: 10ms}",
+        Kind::ClockFreeze => "clock-freeze: {hosts: n2}",
         Kind::PowerLoss => "power-loss: n3",
-        Kind::SlowDisk => "slow-disk: {who: n1, by: 5ms}",
+        Kind::SlowDisk => "slow-disk: {hosts: n1, by: 5ms}",
         Kind::FullDisk => "full-disk: n2",
         Kind::ReadOnlyDisk => "read-only-disk: n3",
         Kind::SyncFails => "sync-fails: n1",
@@ -44,8 +44,8 @@ pub(crate) fn scripted(kind: Kind) -> &'static str {
         Kind::ReadError => "read-error: n1",
         Kind::WriteError => "write-error: n2",
         // The target does not tolerate Byzantine nodes, so the share is too small to take effect.
-        Kind::Byzantine => "byzantine: {who: n2, share: 0.01%}",
-        Kind::Adversary => "adversary: {who: n1, by: 5ms}",
+        Kind::Byzantine => "byzantine: {hosts: n2, share: 0.01%}",
+        Kind::Adversary => "adversary: {hosts: n1, by: 5ms}",
         _ => panic!("{kind} needs an example"),
     }
 }
@@ -53,21 +53,26 @@ pub(crate) fn scripted(kind: Kind) -> &'static str {
 /// Time from one fault to the next, and how long each lasts: none overlaps.
 const EVERY: u64 = 800;
 const LASTS: u64 = 300;
+const OUTLASTS_ELECTION: u64 = 3000;
 
 /// Injects one fault of each kind in sequence. Returns the exit code, the output and each kind's evidence.
 fn inject_in_sequence(kinds: &[Kind], sabotage: &str) -> (Option<i32>, String, BTreeMap<Kind, Vec<String>>) {
     let out = tempfile::tempdir().unwrap();
     let fault = |(at, kind): (usize, &Kind)| {
-        format!("{{at: {}ms, lasts: {LASTS}ms, {}}}", 200 + at as u64 * EVERY, scripted(*kind))
+        format!("{{at: {}ms, duration: {LASTS}ms, {}}}", 200 + at as u64 * EVERY, scripted(*kind))
     };
     let mut faults: Vec<String> = kinds.iter().enumerate().map(fault).collect();
     // A node reads its log only when it starts.
     if let Some(at) = kinds.iter().position(|kind| *kind == Kind::ReadError) {
-        faults[at] = faults[at].replace(&format!("lasts: {LASTS}ms"), "name: unreadable, lasts: 700ms");
-        faults.push("{when: {starts: unreadable}, lasts: 1ms, crash: n1}".into());
+        faults[at] = faults[at].replace(&format!("duration: {LASTS}ms"), "name: unreadable, duration: 700ms");
+        faults.push("{when: {starts: unreadable}, duration: 1ms, kill: n1}".into());
     }
+    // That restart may cause an election, during which no node writes. This fault comes last, so it can outlast one.
+    assert_eq!(kinds.last(), Some(&Kind::WriteError));
+    let last = kinds.len() - 1;
+    faults[last] = faults[last].replace(&format!("duration: {LASTS}ms"), &format!("duration: {OUTLASTS_ELECTION}ms"));
     let faults = format!("faults=[{}]", faults.join(", "));
-    let time = format!("{}ms", 500 + kinds.len() as u64 * EVERY);
+    let time = format!("{}ms", OUTLASTS_ELECTION + kinds.len() as u64 * EVERY);
     let mut command = duress(&["run", "--nodes", "3", "--rate", "300", "--duration", &time, "--set", &faults]);
     command.arg("--runs-dir").arg(out.path()).env("DURESS_TEST_SABOTAGE", sabotage);
     let output = finish(command);

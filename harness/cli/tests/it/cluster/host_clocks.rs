@@ -44,7 +44,7 @@ target:
   kind: exec
   nodes: 1
   command: [python3, FOLDER/server.py, "{address}"]
-  beside: {sidecar: {command: [python3, FOLDER/server.py, sidecar]}}
+  sidecars: {sidecar: {command: [python3, FOLDER/server.py, sidecar]}}
   port: 8000
   ready: {within: 1m}
   client: {http: {read: {request: "GET /{key}", value: body}, write: {request: "PUT /{key}", body: "{value}"}}}
@@ -69,11 +69,11 @@ fn all_processes_of_a_host_are_skewed_and_healed_and_keep_waking_up() {
     let _machine = share_machine();
     let folder = tempfile::tempdir_in("/tmp").unwrap();
     let faults = "  root: false
-time: 6s
+duration: 6s
 faults:
-  - {at: 200ms, lasts: 1500ms, clock-jump: {who: n1, by: 2h, clocks: all}}
-  - {at: 2s, lasts: 2s, clock-jump: {who: n1, by: -1h}}
-  - {at: 3500ms, lasts: 200ms, pause: n1}
+  - {at: 200ms, duration: 1500ms, clock-jump: {hosts: n1, by: 2h, clocks: all}}
+  - {at: 2s, duration: 2s, clock-jump: {hosts: n1, by: -1h}}
+  - {at: 3500ms, duration: 200ms, pause: n1}
 ";
     let run = run(folder.path(), faults, &[]);
     assert_verdict(&stored_results(&run), "faults-proven", "valid");
@@ -100,7 +100,7 @@ fn a_node_shares_its_tmp_with_its_own_commands_only() {
     let commands = format!(
         r#"  prepare: [{{run: [sh, -c, "echo prepare $(hostname) >>{shared}"]}}]
   setup: [{{run: [sh, -c, "echo setup $(hostname) >>{shared}; cp {shared} {{data}}"], on: each}}]
-time: 1s
+duration: 1s
 faults: none
 "#
     );

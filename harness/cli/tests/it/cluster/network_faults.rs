@@ -31,11 +31,11 @@ fn faults_in_sequence() -> (String, String) {
     let mut at = 300;
     for (kind, measures) in KINDS {
         let comma = if measures.is_empty() { "" } else { ", " };
-        faults.push(format!("{{at: {at}ms, lasts: 200ms, {kind}: {{links: [[n1, n2]]{comma}{measures}}}}}"));
+        faults.push(format!("{{at: {at}ms, duration: 200ms, {kind}: {{links: [[n1, n2]]{comma}{measures}}}}}"));
         at += 700;
     }
     // One way, and only at the end of the run.
-    faults.push(format!("{{at: {at}ms, lasts: 200ms, partition: half-open}}"));
+    faults.push(format!("{{at: {at}ms, duration: 200ms, partition: half-open}}"));
     (format!("faults=[{}]", faults.join(", ")), format!("{}ms", at + 1000))
 }
 
@@ -105,7 +105,7 @@ fn stall_fabric(run: u32, time: Duration) {
 /// Runs a fault whose heal is measured while no frame passes.
 fn healed_on_a_busy_machine(fault: &str, held_up: Duration) {
     let out = tempfile::tempdir().unwrap();
-    let faults = format!("faults=[{{at: 0s, lasts: 700ms, {fault}}}]");
+    let faults = format!("faults=[{{at: 0s, duration: 700ms, {fault}}}]");
     let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--duration", "4s", "--set", &faults]);
     let mut run = start(command.arg("--runs-dir").arg(out.path()).stdout(Stdio::null()).stderr(Stdio::null()));
     let evidence = || {
@@ -130,7 +130,7 @@ fn probes_that_are_late_are_not_taken_for_lost() {
 #[requires("userns")]
 #[test]
 fn a_node_that_is_cut_off_is_seen_to_move() {
-    let cut = "{at: 0s, lasts: 3s, partition: {links: [[n1, n2], [n1, n3], [n1, c1], [n1, c2]]}}";
-    let faults = format!("faults=[{cut}, {{at: 500ms, lasts: 500ms, new-address: n1}}]");
+    let cut = "{at: 0s, duration: 3s, partition: {links: [[n1, n2], [n1, n3], [n1, c1], [n1, c2]]}}";
+    let faults = format!("faults=[{cut}, {{at: 500ms, duration: 500ms, new-address: n1}}]");
     real("--nodes 3 --rate 50 --duration 4s").set(&faults).valid("faults-proven").prints("2 faults verified");
 }

@@ -25,24 +25,24 @@ fn one_fault_does_not_spoil_the_proof_of_another() {
     valid(
         "4s",
         "50",
-        "{at: 0s, lasts: 800ms, slow-disk: {who: n1, by: 5ms}},
-         {at: 200ms, lasts: 1200ms, power-loss: n1},
-         {at: 0s, lasts: 1800ms, read-error: n2},
-         {at: 200ms, lasts: 1400ms, crash-loop: {who: n2, every: 200ms}}",
+        "{at: 0s, duration: 800ms, slow-disk: {hosts: n1, by: 5ms}},
+         {at: 200ms, duration: 1200ms, power-loss: n1},
+         {at: 0s, duration: 1800ms, read-error: n2},
+         {at: 200ms, duration: 1400ms, crash-loop: {hosts: n2, every: 200ms}}",
     );
     // Nothing gets through before the link is cut again.
     valid(
         "2s",
         "50",
-        "{at: 0s, lasts: 2s, delay: {links: [[n1, n2]], by: 200ms}},
-         {at: 200ms, lasts: 1s, flap: {links: [[n1, n2]], every: 200ms}}",
+        "{at: 0s, duration: 2s, delay: {links: [[n1, n2]], by: 200ms}},
+         {at: 200ms, duration: 1s, flap: {links: [[n1, n2]], every: 200ms}}",
     );
     // No connection can be made without a way back.
     valid(
         "4s",
         "50",
-        "{at: 0s, lasts: 4s, partition: {links: [[n3, n2]], one_way: true}},
-         {at: 200ms, lasts: 300ms, reset: {links: [[n2, n3], [n2, n1], [n1, n3]], one_way: true}}",
+        "{at: 0s, duration: 4s, partition: {links: [[n3, n2]], one_way: true}},
+         {at: 200ms, duration: 300ms, reset: {links: [[n2, n3], [n2, n1], [n1, n3]], one_way: true}}",
     );
 }
 
@@ -53,8 +53,8 @@ fn a_crash_loop_outlasts_the_heal_of_another() {
     let history = valid(
         "3s",
         "20",
-        "{at: 0s, lasts: 800ms, crash-loop: {who: n2, every: 100ms}},
-         {at: 200ms, lasts: 2600ms, crash-loop: {who: n2, every: 100ms}}",
+        "{at: 0s, duration: 800ms, crash-loop: {hosts: n2, every: 100ms}},
+         {at: 200ms, duration: 2600ms, crash-loop: {hosts: n2, every: 100ms}}",
     );
     let events = history.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
     let kills: Vec<f64> = events.filter_map(|event| event["measured"]["lives_n2"].as_f64()).collect();

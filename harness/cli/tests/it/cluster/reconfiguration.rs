@@ -38,7 +38,7 @@ fn the_simulator_refuses_faults_that_it_cannot_model() {
     for faults in [
         "faults=[{at: 1s, duration: 1s, partition: {links: [[c1, n1]], port: 8400}}]",
         "faults=[{at: 1s, duration: 1s, reset: {links: [[c1, n1]], after: 100}}]",
-        "faults=[{when: {node: n1, logs: leader}, duration: 1s, crash: n1}]",
+        "faults=[{when: {node: n1, logs: leader}, duration: 1s, kill: n1}]",
         "faults=[damage]",
     ] {
         let mut command = duress(&["run", "--backend", "sim", "--set", faults, "--runs-dir"]);

@@ -58,7 +58,7 @@ fn a_killed_suite_ends_its_cluster_and_keeps_finished_entries() {
     let here = Workspace::new();
     here.write(
         "long.yaml",
-        "target: {kind: paxos, nodes: 1}\nworkload: {kind: register, rate: 10}\ntime: 10m\nfaults: none",
+        "target: {kind: paxos, nodes: 1}\nworkload: {kind: register, rate: 10}\nduration: 10m\nfaults: none",
     );
     here.write("suite.yaml", "runs: [{scenario: s.yaml, backend: sim}, {scenario: long.yaml}]");
     let mut suite = start(here.command("suite suite.yaml --jobs 1 --junit junit.xml").stdout(Stdio::null()));

@@ -14,7 +14,7 @@ target:
   port: 6379
   client: {redis: {read: "GET {key}", write: "SET {key} {value}"}}
 workload: {kind: register, rate: 100, concurrency: 2}
-time: 1s
+duration: 1s
 faults: none
 "#;
 
@@ -67,7 +67,7 @@ fn the_loss_of_the_oldest_key_is_found() {
     let forget = r#"target.sidecars.forget.command=[sh, -c, 'until [ "$(redis-cli -h {address} exists r20)" = 1 ];
         do sleep 0.02; done; redis-cli -h {address} del r0']"#;
     let workload = "workload={kind: register, keys: 1, ops_per_key: 1, ops: 300, rate: 300, mix: {write: 1}}";
-    let run = on_redis("run", &[forget, workload, "time=60s"]);
+    let run = on_redis("run", &[forget, workload, "duration=60s"]);
     run.assert_verdict("linearizable", Verdict::Invalid);
     run.assert_verdict("node-ends", Verdict::Valid);
     assert_eq!(run.report("read-back").coverage[0].to_string(), "300 of 300 keys read back");
@@ -77,7 +77,7 @@ fn the_loss_of_the_oldest_key_is_found() {
 #[test]
 fn two_masters_are_a_split_brain_unless_they_are_shards() {
     let role = r#"target.role.command=[sh, -c, "redis-cli -h {address} role | head -1 | tr a-z A-Z"]"#;
-    let both = ["target.nodes=2", "workload.keys=1", "time=3s", role];
+    let both = ["target.nodes=2", "workload.keys=1", "duration=3s", role];
     let run = on_redis("run", &both);
     run.assert_verdict("split-brain", Verdict::Invalid);
     let run = on_redis("run", &[&both[..], &["target.role.shards={a: n1, b: n2}"]].concat());
@@ -89,7 +89,7 @@ fn two_masters_are_a_split_brain_unless_they_are_shards() {
 fn a_misspelled_update_is_not_valid() {
     let client = r#"target.client={redis: {append: "RPUSHH {key} {value}", read: "LRANGE {key} 0 -1"}}"#;
     let workload = "workload={kind: list-append, rate: 100}";
-    on_redis("run", &[client, workload, "time=10s"])
+    on_redis("run", &[client, workload, "duration=10s"])
         .assert_error(255, &["request: RPUSHH", "Correct the Redis command"]);
     on_redis("run", &[client, workload, "target.client.self_test=false"]).assert_verdict("updates", Verdict::Unknown);
 }
@@ -105,8 +105,12 @@ fn a_final_check_warns_about_groups_that_it_does_not_compare() {
 
 #[test]
 fn a_fault_after_the_last_operation_is_still_injected() {
-    let late =
-        ["time=2s", "workload.rate=0.6", "workload.concurrency=1", "faults=[{at: 1950ms, lasts: 20ms, pause: n1}]"];
+    let late = [
+        "duration=2s",
+        "workload.rate=0.6",
+        "workload.concurrency=1",
+        "faults=[{at: 1950ms, duration: 20ms, pause: n1}]",
+    ];
     let folder = tempfile::tempdir().unwrap();
     let mut args =
         vec!["run", "--backend", "sim", "--seed", "1", "--json", "--runs-dir", folder.path().to_str().unwrap()];
@@ -129,7 +133,7 @@ fn a_missing_sidecar_stops_the_run() {
 fn a_sidecar_that_crashes_is_a_finding_and_doctor_sees_it() {
     let crash = r#"target.sidecars.dies.command=[sh, -c, 'until [ "$(redis-cli -h {address} exists r0)" = 1 ];
         do sleep 0.02; done; kill -SEGV $$']"#;
-    let run = on_redis("run", &[crash, "time=2s"]);
+    let run = on_redis("run", &[crash, "duration=2s"]);
     run.assert_verdict("node-ends", Verdict::Invalid);
     assert!(run.report("node-ends").summary.starts_with("The sidecar dies of n1 was killed by signal 11"));
     let doctor = on_redis("doctor", &[crash]);
@@ -140,7 +144,7 @@ fn a_sidecar_that_crashes_is_a_finding_and_doctor_sees_it() {
 #[requires("userns", "redis-server")]
 #[test]
 fn a_sidecar_that_a_fault_kills_is_no_finding() {
-    let faults = "faults=[{at: 100ms, lasts: 100ms, crash: n1}]";
+    let faults = "faults=[{at: 100ms, duration: 100ms, kill: n1}]";
     let run = on_redis("run", &["target.sidecars.idle.command=[sleep, '1000']", faults]);
     run.assert_verdict("node-ends", Verdict::Valid);
 }
@@ -178,7 +182,7 @@ fn wrapped_redis(on_term: &str) -> String {
 fn a_stop_signal_explains_no_crash() {
     for (fault, on_term, verdict) in [
         ("upgrade: v2", "kill -SEGV $$", Verdict::Invalid),
-        ("lasts: 100ms, shutdown: n1", "kill -ABRT $$", Verdict::Invalid),
+        ("duration: 100ms, shutdown: n1", "kill -ABRT $$", Verdict::Invalid),
         ("upgrade: v2", "exit 3", Verdict::Valid),
     ] {
         let faults = format!("faults=[{{at: 100ms, {fault}}}]");
@@ -195,7 +199,7 @@ fn a_wipe_explains_only_an_early_and_deliberate_exit() {
     {
         let crash =
             format!("{{at: {at}s, run: {{on: n1, command: [sh, -c, 'kill -{signal} $(cat {{data}}/../pid)']}}}}");
-        let faults = format!("faults=[{{at: 100ms, lasts: 100ms, wipe: n1}}, {crash}]");
+        let faults = format!("faults=[{{at: 100ms, duration: 100ms, wipe: n1}}, {crash}]");
         let time = format!("time={at}300ms");
         on_redis("run", &[&wrapped_redis("exit"), &faults, &time]).assert_verdict("node-ends", verdict);
     }

@@ -15,9 +15,9 @@ use super::schema::assert_matches_schema;
 pub(crate) const QUORUM: &str = "
 target: {kind: quorum, nodes: 3, read_quorum: 2, write_quorum: 2}
 workload: {kind: register, rate: 100}
-time: 2s
+duration: 2s
 seed: 1
-faults: [{at: 200ms, lasts: 1500ms, partition: {links: [[n1, n2], [n1, n3]]}}]
+faults: [{at: 200ms, duration: 1500ms, partition: {links: [[n1, n2], [n1, n3]]}}]
 ";
 
 /// The directory of the last run of `s.yaml`.

@@ -196,7 +196,7 @@ impl CaseRunner for ToyRunner {
 }
 
 pub(crate) fn scenario() -> Scenario {
-    let text = "target: {kind: quorum, nodes: 3}\nworkload: {kind: register, concurrency: 3}\ntime: 2s\nseed: 1\n";
+    let text = "target: {kind: quorum, nodes: 3}\nworkload: {kind: register, concurrency: 3}\nduration: 2s\nseed: 1\n";
     let plugins = PluginCatalog {
         targets: duress_kv::target::TARGETS,
         workloads: duress_standard_workloads::definitions(),

@@ -22,14 +22,14 @@ const SCENARIOS: &[(&str, &str)] = &[
 const TRIGGERS: &str = "
 target: paxos
 faults:
-  - {when: {node: n2, becomes: candidate, nth: 2}, after: 40ms, lasts: 1s, pause: n2}
-  - {when: {operations: 500}, lasts: 1s, crash: one}
+  - {when: {node: n2, becomes: candidate, nth: 2}, after: 40ms, duration: 1s, pause: n2}
+  - {when: {operations: 500}, duration: 1s, kill: one}
   - at: 5s
     sequence:
-      - {name: a, lasts: 2s, partition: bare-majority}
-      - parallel: [{lasts: 1s, crash: n1}, {lasts: 2s, crash: n2}]
-      - {lasts: 1s, pause: primary-and-backup}
-  - {when: {starts: a}, lasts: 1s, pause: one}
+      - {name: a, duration: 2s, partition: bare-majority}
+      - parallel: [{duration: 1s, kill: n1}, {duration: 2s, kill: n2}]
+      - {duration: 1s, pause: leader-and-follower}
+  - {when: {starts: a}, duration: 1s, pause: one}
 ";
 
 pub(crate) fn plugins() -> PluginCatalog<'static> {

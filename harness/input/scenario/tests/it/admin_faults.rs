@@ -110,7 +110,7 @@ fn every_form_is_scheduled_and_round_trips() {
         ("[{when: {logs: 'a+'}, times: 2, duration: 1s, wipe: n1}]", "wipe: n1"),
         ("[{at: 4s, duration: 1s, restore: {hosts: n1, age: 3s}}]", "restore of a copy from 3s earlier: n1"),
         ("[{at: 1s, damage: {hosts: n1, how: delete}}]", "damage to * (delete): n1"),
-        ("[{at: 1s, lasts: 1s, bit-flip: {who: n1, files: a, stays: true}}]", "damage to a (bit-flip): n1"),
+        ("[{at: 1s, duration: 1s, bit-flip: {hosts: n1, files: a, stays: true}}]", "damage to a (bit-flip): n1"),
         ("[compact]", "action compact: leader; action compact: one"),
         ("[add-node, wipe]", "add-node: one; wipe: leader; wipe: one"),
         ("{kinds: [action], hosts: [n2]}", "action compact: n2; action failpoint: n2"),

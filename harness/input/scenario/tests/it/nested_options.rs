@@ -7,7 +7,7 @@ use duress_scenario::{Override, Scenario};
 
 struct Program;
 
-const STEP: &[Opt] = &[Opt::words("run", "…"), Opt::flag("again", false, "…")];
+const STEP: &[Opt] = &[Opt::words("run", "…"), Opt::flag("every_start", false, "…")];
 const READY: &[Opt] = &[Opt::integer("port", 1..=9, 1, "…").unset(), Opt::millis("within", 1..=9_000, 1_000, "…")];
 
 static OPTIONS: &[Opt] = &[
@@ -61,14 +61,15 @@ target:
   requests:
     read: {run: [r]}
   setup:
-    - {run: [one], again: true}
+    - {run: [one], every_start: true}
     - {run: [two]}
 faults: none
 ";
 
 #[test]
 fn nested_options_are_read_overridden_and_written() {
-    let scenario = parse(TEXT, &["target.command.2=4", "target.ready.within=2s", "target.setup.1.again=true"]).unwrap();
+    let scenario =
+        parse(TEXT, &["target.command.2=4", "target.ready.within=2s", "target.setup.1.every_start=true"]).unwrap();
     let options = scenario.target.options();
     assert_eq!(options.words("command"), ["a", "b c", "4"]);
     assert_eq!(options.pairs("environment"), [("X".into(), "1".into()), ("Y.z".into(), "".into())]);
@@ -76,7 +77,7 @@ fn nested_options_are_read_overridden_and_written() {
     let ready = options.group("ready").unwrap();
     assert_eq!((ready.integer("port"), ready.duration("within").as_secs()), (7, 2));
     assert_eq!(options.groups("requests")[0].1.words("run"), ["r"]);
-    assert!(options.list("setup").iter().all(|step| step.flag("again")));
+    assert!(options.list("setup").iter().all(|step| step.flag("every_start")));
     assert_eq!(options.maybe_text("promises"), None);
     assert_eq!(parse(&scenario.to_yaml(), &[]).as_ref(), Ok(&scenario));
     assert!(Path::new(options.text("here").as_str()).is_absolute());
@@ -88,11 +89,11 @@ fn nested_option_errors_have_locations() {
         ("port: 7", "port: 70", ":5:", "target.ready.port must be an integer from 1 to 9"),
         ("port: 7", "prot: 7", ":5:", "unknown key `prot` in target.ready"),
         ("{run: [r]}", "{rnu: [r]}", ":7:", "unknown key `rnu` in target.requests.read"),
-        ("{run: [two]}", "{again: true}", ":10:", "the command is empty"),
+        ("{run: [two]}", "{every_start: true}", ":10:", "the command is empty"),
         ("[a, \"b c\", '3']", "a b", ":3:", "target.command must be a list of strings"),
         ("[a, \"b c\", '3']", "[a, [b]]", ":3:", "target.command.1 must be a string"),
         ("'3']", "{address}]", ":3:", "quote placeholders, as in \"{address}\""),
-        ("again: true}", "again: 1}", ":9:", "target.setup.0.again must be true or false"),
+        ("every_start: true}", "every_start: 1}", ":9:", "target.setup.0.every_start must be true or false"),
     ] {
         let error = parse(&TEXT.replacen(from, to, 1), &[]).unwrap_err();
         assert!(error.contains(location) && error.contains(message), "{to}:\n{error}");

@@ -179,7 +179,7 @@ fn setting_one_weight_leaves_the_others_alone() {
 
 #[test]
 fn rejects_list_root_regardless_of_overrides() {
-    for assignments in [&[][..], &["time=5s"]] {
+    for assignments in [&[][..], &["duration=5s"]] {
         let error = refused("- target: paxos\n", assignments);
         assert!(error.contains("a scenario must be a map, not a list"), "{error}");
     }
@@ -212,12 +212,12 @@ fn bugs_are_accepted_only_by_their_targets() {
 
 #[test]
 fn errors_name_the_invalid_option() {
-    let text = "target: paxos\nfaults:\n  - {at: 1s, lasts: 1s, crash: one}\n";
+    let text = "target: paxos\nfaults:\n  - {at: 1s, duration: 1s, kill: one}\n";
     for (assignment, expected) in [
         ("target.nodes=many", "--set target.nodes=many: target.nodes must be an integer from 1 to 9, not `many`"),
         ("target.fallover=vote", "--set target.fallover=vote: unknown key `fallover` in target (paxos)"),
         ("taget.nodes=3", "--set taget.nodes=3: unknown key `taget` in the scenario; did you mean `target`?"),
-        ("faults.1.lasts=3s", "--set faults.1.lasts=3s: `faults` has no item `1`; the only valid index is 0"),
+        ("faults.1.duration=3s", "--set faults.1.duration=3s: `faults` has no item `1`; the only valid index is 0"),
         ("faults.0.duration.x=3s", "--set faults.0.duration.x=3s: `faults.0.duration` is not a map or a list"),
         ("target..nodes=3", "--set target..nodes=3: `target..nodes` is not a valid key path"),
         ("target.nodes=[3", "--set target.nodes=[3: invalid YAML"),
@@ -242,16 +242,16 @@ fn faults_can_be_written_in_many_ways() {
         round_trip(&scenario);
         scenario.faults
     };
-    let one = |text: &str| match faults(&format!("[{{at: 1s, lasts: 2s, {text}}}]")) {
+    let one = |text: &str| match faults(&format!("[{{at: 1s, duration: 2s, {text}}}]")) {
         Faults::Scripted(timed) => timed[0].fault.clone(),
         other => panic!("not scripted: {other:?}"),
     };
     assert_eq!(faults("none"), Faults::None);
     assert_eq!(faults("[]"), Faults::None);
-    assert!(matches!(faults("crash"), Faults::Planned(plan) if plan.kinds == [Kind::Kill]));
+    assert!(matches!(faults("kill"), Faults::Planned(plan) if plan.kinds == [Kind::Kill]));
     assert_eq!(one("partition: halves"), Grudge::Halves.into());
-    assert_eq!(one("crash: primary"), Fault::kill(Selector::Leader));
-    assert_eq!(one("crash: n2"), Fault::kill(Selector::Names(vec!["n2".into()])));
+    assert_eq!(one("kill: leader"), Fault::kill(Selector::Leader));
+    assert_eq!(one("kill: n2"), Fault::kill(Selector::Names(vec!["n2".into()])));
     assert_eq!(one("pause: [c1, n5]"), Fault::pause(Selector::Names(vec!["c1".into(), "n5".into()])));
     assert_eq!(one("pause: holder"), Fault::pause(Selector::Holder));
     let delay =
@@ -261,7 +261,7 @@ fn faults_can_be_written_in_many_ways() {
     one("partition: {grudge: halves, clients: split}");
     one("partition: {links: [[c2, n1]], one_way: true}");
     assert_eq!(
-        one("partition: {grudge: primary-alone, one_way: true}"),
+        one("partition: {grudge: leader-alone, one_way: true}"),
         Grudge::OneWay(Grudge::LeaderAlone.into()).into()
     );
     one("partition: {grudge: halves, one_way: true, clients: split}");
@@ -269,10 +269,10 @@ fn faults_can_be_written_in_many_ways() {
     let c1 = Selector::Names(vec!["c1".into()]);
     let groups = vec![(Selector::Leader, Selector::All), (c1, Selector::Names(vec!["n1".into()]))];
     assert_eq!(
-        one("partition: {links: [{from: primary, to: all}, [c1, n1]], one_way: true}"),
+        one("partition: {links: [{from: leader, to: all}, [c1, n1]], one_way: true}"),
         Grudge::Between { groups, one_way: true }.into()
     );
-    faults("{kinds: [delay, crash], delay: 30ms, crash: [all, n1, [n2, n3]], clients: split}");
+    faults("{kinds: [delay, kill], delay: 30ms, kill: [all, n1, [n2, n3]], clients: split}");
 }
 
 #[test]
@@ -322,20 +322,20 @@ fn every_fault_kind_round_trips() {
         ("bandwidth: {grudge: halves, rate: 64kbit}", links(LinkFault::Bandwidth { rate: 64_000 })),
         ("reset: halves", links(LinkFault::Reset)),
         (
-            "memory: {who: n1, headroom: 8MB}",
+            "memory: {hosts: n1, headroom: 8MB}",
             Fault::Hosts { selector: n1(), effect: HostFault::Memory { headroom: 8 << 20 } },
         ),
         (
-            "power-loss: {who: n1, reorder: true, model: posix}",
+            "power-loss: {hosts: n1, reorder: true, model: posix}",
             Fault::Hosts {
                 selector: n1(),
                 effect: HostFault::PowerLoss { torn: false, reorder: true, model: duress_fault::DiskModel::Posix },
             },
         ),
         ("power-loss: n1", Fault::Hosts { selector: n1(), effect: HostFault::power_loss(false) }),
-        ("clock-jump: {who: n1, by: -500ms}", clock(Clocks::Wall, ClockChange::Jump(-500_000_000))),
-        ("clock-rate: {who: n1, by: 2x, clocks: all}", clock(Clocks::All, ClockChange::Rate(1_000_000))),
-        ("clock-rate: {who: n1, by: -200ppm}", clock(Clocks::Wall, ClockChange::Rate(-200))),
+        ("clock-jump: {hosts: n1, by: -500ms}", clock(Clocks::Wall, ClockChange::Jump(-500_000_000))),
+        ("clock-rate: {hosts: n1, by: 2x, clocks: all}", clock(Clocks::All, ClockChange::Rate(1_000_000))),
+        ("clock-rate: {hosts: n1, by: -200ppm}", clock(Clocks::Wall, ClockChange::Rate(-200))),
         ("clock-freeze: n1", clock(Clocks::Wall, ClockChange::Freeze)),
     ] {
         assert_eq!(fault(text), expected, "{text}");
@@ -345,14 +345,14 @@ fn every_fault_kind_round_trips() {
         ("loss: {grudge: halves, share: 120%}", "from 0.0001% to 100%"),
         ("loss: halves", "must be a map such as"),
         ("slow: n1", "requires parameters"),
-        ("slow: {who: n1, shares: 5%}", "unknown key `shares`"),
-        ("clock-jump: {who: n1, by: -1s, clocks: all}", "never run backwards"),
-        ("clock-rate: {who: n1, by: 5}", "a rate such as"),
+        ("slow: {hosts: n1, shares: 5%}", "unknown key `shares`"),
+        ("clock-jump: {hosts: n1, by: -1s, clocks: all}", "never run backwards"),
+        ("clock-rate: {hosts: n1, by: 5}", "a rate such as"),
         ("delay: {grudge: halves, by: 5ms, jitter: 9ms}", "must not exceed `by`"),
         ("delay: {grudge: halves, by: 5ms, shape: normal}", "needs `jitter`"),
         ("full-disk: c1", "applies only to nodes"),
         ("bandwidth: {grudge: halves, rate: 1}", "a bit rate"),
-        ("{crash: n1, pause: n1}", "exactly one fault kind"),
+        ("{kill: n1, pause: n1}", "exactly one fault kind"),
     ] {
         let error = paxos.fault(text, "test").expect_err(text).to_string();
         assert!(error.contains(complaint), "{text}: {error}");
@@ -382,14 +382,14 @@ fn begins(faults: &str) -> Vec<String> {
 
 #[test]
 fn parses_role_triggers() {
-    let becomes = |when: &str| begins(&format!("  - {{when: {when}, after: 300ms, lasts: 1s, crash: primary}}"));
-    assert_eq!(becomes("{node: n2, becomes: primary}"), ["when n2 becomes leader + 300ms"]);
+    let becomes = |when: &str| begins(&format!("  - {{when: {when}, after: 300ms, duration: 1s, kill: leader}}"));
+    assert_eq!(becomes("{node: n2, becomes: leader}"), ["when n2 becomes leader + 300ms"]);
     assert_eq!(becomes("{node: n2, becomes: leader, nth: 2}"), ["when n2 becomes leader for the 2nd time + 300ms"]);
     assert_eq!(becomes("{becomes: down}"), becomes("{node: any, becomes: down}"));
     assert_eq!(becomes("{becomes: follower}"), ["when any node becomes follower + 300ms"]);
     assert_eq!(becomes("{operations: 500}"), ["after 500 operations + 300ms"]);
     assert_eq!(
-        begins("  - {when: {becomes: candidate}, times: 3, lasts: 1s, pause: one}"),
+        begins("  - {when: {becomes: candidate}, times: 3, duration: 1s, pause: one}"),
         [
             "when any node becomes candidate",
             "when any node becomes candidate for the 2nd time",
@@ -401,11 +401,11 @@ fn parses_role_triggers() {
 #[test]
 fn triggers_may_reference_later_faults() {
     let found = begins(
-        "  - {when: {ends: [cut, nap]}, after: 1s, lasts: 1s, crash: all}
-  - {name: cut, at: 1s, lasts: 2s, partition: halves}
-  - {name: nap, when: {starts: cut}, lasts: 1s, pause: one}
-  - {when: {ends: again}, lasts: 1s, crash: one}
-  - {name: again, at: 4s, every: 5s, times: 2, lasts: 1s, crash: one}",
+        "  - {when: {ends: [cut, nap]}, after: 1s, duration: 1s, kill: all}
+  - {name: cut, at: 1s, duration: 2s, partition: halves}
+  - {name: nap, when: {starts: cut}, duration: 1s, pause: one}
+  - {when: {ends: again}, duration: 1s, kill: one}
+  - {name: again, at: 4s, every: 5s, times: 2, duration: 1s, kill: one}",
     );
     assert_eq!(
         found,
@@ -423,10 +423,10 @@ fn triggers_may_reference_later_faults() {
 #[test]
 fn expands_repeats() {
     assert_eq!(
-        begins("  - {at: 1s, every: 5s, times: 4, lasts: 1s, crash: one}"),
+        begins("  - {at: 1s, every: 5s, times: 4, duration: 1s, kill: one}"),
         ["at 1s", "at 6s", "at 11s", "at 16s"]
     );
-    let found = begins("  - {when: {node: n1, becomes: primary}, every: 2s, times: 2, lasts: 1s, crash: one}");
+    let found = begins("  - {when: {node: n1, becomes: leader}, every: 2s, times: 2, duration: 1s, kill: one}");
     assert_eq!(found, ["when n1 becomes leader", "when n1 becomes leader + 2s"]);
 }
 
@@ -435,15 +435,15 @@ fn blocks_run_in_sequence_and_in_parallel() {
     let found = begins(
         "  - at: 2s
     sequence:
-      - {lasts: 1s, crash: one}
+      - {duration: 1s, kill: one}
       - after: 500ms
         parallel:
-          - {lasts: 1s, pause: n1}
-          - {after: 100ms, lasts: 2s, pause: n2}
+          - {duration: 1s, pause: n1}
+          - {after: 100ms, duration: 2s, pause: n2}
       - sequence:
-          - {lasts: 1s, crash: n3}
-          - {lasts: 1s, crash: n4}
-      - {lasts: 1s, partition: halves}",
+          - {duration: 1s, kill: n3}
+          - {duration: 1s, kill: n4}
+      - {duration: 1s, partition: halves}",
     );
     assert_eq!(
         found,
@@ -461,8 +461,8 @@ fn blocks_run_in_sequence_and_in_parallel() {
     every: 10s
     times: 2
     sequence:
-      - {lasts: 1s, crash: one}
-      - {lasts: 1s, pause: one}",
+      - {duration: 1s, kill: one}
+      - {duration: 1s, pause: one}",
     );
     assert_eq!(found, ["at 2s", "when fault 1 ends", "at 12s", "when fault 3 ends"]);
 }
@@ -478,14 +478,14 @@ fn plans_have_weights_and_may_overlap() {
             other => panic!("not planned: {other:?}"),
         }
     };
-    let weighted = plan("{kinds: {partition: 2, pause: 1, crash: 0}}");
+    let weighted = plan("{kinds: {partition: 2, pause: 1, kill: 0}}");
     assert_eq!(weighted.kinds, [Kind::Partition, Kind::Partition, Kind::Pause]);
     let crowded = plan("{interval: 2s, duration: 5s, overlap: 3}");
     assert_eq!((crowded.overlap, crowded.duration), (3, Duration::from_secs(5)));
     let kept = plan("{keep_majority: true}");
     assert!(kept.kill.iter().chain(&kept.pause).all(|selector| selector.leaves_majority(5)));
     assert!(kept.grudges.iter().all(|grudge| grudge.leaves_majority(5)));
-    assert!(plan("{grudges: [bare-majority, primary-minority]}").grudges.len() == 2);
+    assert!(plan("{grudges: [bare-majority, leader-minority]}").grudges.len() == 2);
 }
 
 #[test]
@@ -559,15 +559,15 @@ fn a_group_of_nodes_can_be_named() {
         let text = format!("target: {{kind: ring, nodes: 3, witnesses: 2}}\nworkload: lock\nfaults: [{faults}]\n");
         Scenario::parse(&text, "test.yaml", &[], &all_plugins())
     };
-    let scenario = read("{at: 1s, lasts: 1s, crash: witnesses}").unwrap_or_else(|error| panic!("{error}"));
+    let scenario = read("{at: 1s, duration: 1s, kill: witnesses}").unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(scenario.node_names(), ["n1", "n2", "n3", "w1", "w2"]);
     assert_eq!(scenario.target.facts().serving_nodes(), 3);
     let Faults::Scripted(faults) = &scenario.faults else { panic!("not scripted") };
     let Fault::Hosts { selector: targets, .. } = &faults[0].fault else { panic!("{faults:?}") };
     assert_eq!(*targets, Selector::Names(vec!["w1".into(), "w2".into()]));
     round_trip(&scenario);
-    assert!(read("{at: 1s, lasts: 1s, partition: {links: [[n1, w2]]}}").is_ok());
-    let error = read("{at: 1s, lasts: 1s, crash: w3}").unwrap_err().to_string();
+    assert!(read("{at: 1s, duration: 1s, partition: {links: [[n1, w2]]}}").is_ok());
+    let error = read("{at: 1s, duration: 1s, kill: w3}").unwrap_err().to_string();
     assert!(error.contains("nodes are n1 to n3 and w1 to w2, client hosts are c1 to c2"), "{error}");
 }
 
@@ -591,9 +591,9 @@ fn the_names_of_probes_are_refused() {
 
 #[test]
 fn durations_may_have_parts() {
-    let scenario = parse("target: paxos\ntime: 1m 30s\n", "test.yaml", &[]).unwrap();
+    let scenario = parse("target: paxos\nduration: 1m 30s\n", "test.yaml", &[]).unwrap();
     assert_eq!(scenario.duration, Duration::from_secs(90));
-    let exact = parse("target: paxos\ntime: 1s 500ms\n", "test.yaml", &[]).unwrap();
+    let exact = parse("target: paxos\nduration: 1s 500ms\n", "test.yaml", &[]).unwrap();
     assert_eq!(exact.duration, Duration::from_millis(1_500));
 }
 
@@ -642,7 +642,7 @@ fn rejects_huge_nested_input_quickly() {
     survives(&deepening);
     let keys: String = (0..90_000).map(|key| format!("k{key}: 1\n")).collect();
     survives(&keys);
-    let list = format!("target: paxos\nfaults: [{}]", "{at: 1s, lasts: 1s, crash: one},".repeat(20_000));
+    let list = format!("target: paxos\nfaults: [{}]", "{at: 1s, duration: 1s, kill: one},".repeat(20_000));
     survives(&list);
 }
 

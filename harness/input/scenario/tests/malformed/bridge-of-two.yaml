@@ -1,3 +1,3 @@
 target: {kind: primary-backup, nodes: 2}
 faults:
-  - {at: 1s, lasts: 2s, partition: bridge}
+  - {at: 1s, duration: 2s, partition: bridge}

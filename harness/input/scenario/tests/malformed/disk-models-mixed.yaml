@@ -1,4 +1,4 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 1s, power-loss: {who: n1, model: posix}}
-  - {at: 3s, lasts: 1s, power-loss: n2}
+  - {at: 1s, duration: 1s, power-loss: {hosts: n1, model: posix}}
+  - {at: 3s, duration: 1s, power-loss: n2}

@@ -1,4 +1,4 @@
 target: paxos
-time: 10s
+duration: 10s
 workload: register
-time: 20s
+duration: 20s

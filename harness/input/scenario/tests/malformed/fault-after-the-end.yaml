@@ -1,5 +1,5 @@
 target: paxos
-time: 10s
+duration: 10s
 faults:
-  - {at: 2s, lasts: 3s, crash: one}
-  - {at: 8s, lasts: 3s, pause: one}
+  - {at: 2s, duration: 3s, kill: one}
+  - {at: 8s, duration: 3s, pause: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 2s, after: 300ms, lasts: 1s, crash: one}
+  - {at: 2s, after: 300ms, duration: 1s, kill: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 2s, when: {node: n2, becomes: primary}, lasts: 1s, crash: one}
+  - {at: 2s, when: {node: n2, becomes: leader}, duration: 1s, kill: one}

@@ -1,4 +1,4 @@
 target: paxos
-time: 10s
+duration: 10s
 faults:
-  - {at: 12s, lasts: 1s, crash: one}
+  - {at: 12s, duration: 1s, kill: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 1s, partition: {links: [[n1, n2, n3]]}}
+  - {at: 1s, duration: 1s, partition: {links: [[n1, n2, n3]]}}

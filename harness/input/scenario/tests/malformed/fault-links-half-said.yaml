@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 1s, partition: {links: [{from: primary}]}}
+  - {at: 1s, duration: 1s, partition: {links: [{from: leader}]}}

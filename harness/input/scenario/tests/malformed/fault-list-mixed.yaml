@@ -1,4 +1,4 @@
 target: paxos
 faults:
-  - {at: 3s, lasts: 1s, crash: one}
+  - {at: 3s, duration: 1s, kill: one}
   - partition

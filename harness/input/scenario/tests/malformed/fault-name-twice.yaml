@@ -1,4 +1,4 @@
 target: paxos
 faults:
-  - {name: a, at: 1s, lasts: 1s, crash: one}
-  - {name: a, at: 3s, lasts: 1s, crash: one}
+  - {name: a, at: 1s, duration: 1s, kill: one}
+  - {name: a, at: 3s, duration: 1s, kill: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {name: the first one, at: 1s, lasts: 1s, crash: one}
+  - {name: the first one, at: 1s, duration: 1s, kill: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 3s, lasts: 1s, crash: one, pause: minority}
+  - {at: 3s, duration: 1s, kill: one, pause: minority}

@@ -1,5 +1,5 @@
 target: {kind: paxos, nodes: 3}
 faults:
   - at: 3s
-    lasts: 2s
+    duration: 2s
     partition: {links: [[n1, n2], [c1, n4]]}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 3s, lasts: 1s, crash: [primary, n2]}
+  - {at: 3s, duration: 1s, kill: [leader, n2]}

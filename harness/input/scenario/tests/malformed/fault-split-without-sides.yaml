@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 3s, lasts: 1s, partition: {grudge: majorities-ring, clients: split}}
+  - {at: 3s, duration: 1s, partition: {grudge: majorities-ring, clients: split}}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {lasts: 1s, crash: one}
+  - {duration: 1s, kill: one}

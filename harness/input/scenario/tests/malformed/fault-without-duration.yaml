@@ -1,4 +1,4 @@
 target: paxos
 faults:
   - at: 3s
-    crash: one
+    kill: one

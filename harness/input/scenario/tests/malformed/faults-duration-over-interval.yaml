@@ -1,5 +1,5 @@
 target: paxos
 faults:
-  kinds: [crash]
+  kinds: [kill]
   interval: 2s
   duration: 5s

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 2s, pause: holder}
+  - {at: 1s, duration: 2s, pause: holder}

@@ -1,3 +1,3 @@
 target: {kind: primary-backup, nodes: 2}
 faults:
-  - {at: 1s, lasts: 1s, crash: minority}
+  - {at: 1s, duration: 1s, kill: minority}

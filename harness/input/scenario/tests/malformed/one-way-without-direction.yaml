@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 1s, partition: {grudge: majorities-ring, one_way: true}}
+  - {at: 1s, duration: 1s, partition: {grudge: majorities-ring, one_way: true}}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, parallel: {crash: one}}
+  - {at: 1s, parallel: {kill: one}}

@@ -1,2 +1,2 @@
 target: paxos
-faults: {kinds: [crash], crash: [one, all], keep_majority: true}
+faults: {kinds: [kill], kill: [one, all], keep_majority: true}

@@ -1,2 +1,2 @@
 target: {kind: primary-backup, nodes: 2, failover: fenced}
-faults: {kinds: [crash], keep_majority: true}
+faults: {kinds: [kill], keep_majority: true}

@@ -4,5 +4,5 @@ faults:
     every: 1ms
     times: 600
     parallel:
-      - {lasts: 10ms, crash: n1}
-      - {lasts: 10ms, pause: n2}
+      - {duration: 10ms, kill: n1}
+      - {duration: 10ms, pause: n2}

@@ -1,4 +1,4 @@
 target: paxos
-time: 10s
+duration: 10s
 faults:
-  - {at: 1s, every: 3s, times: 4, lasts: 1s, crash: one}
+  - {at: 1s, every: 3s, times: 4, duration: 1s, kill: one}

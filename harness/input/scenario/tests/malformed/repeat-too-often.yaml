@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, every: 10ms, times: 1001, lasts: 1s, crash: one}
+  - {at: 1s, every: 10ms, times: 1001, duration: 1s, kill: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, every: 2s, lasts: 1s, crash: one}
+  - {at: 1s, every: 2s, duration: 1s, kill: one}

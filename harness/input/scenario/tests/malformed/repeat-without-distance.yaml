@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, times: 3, lasts: 1s, crash: one}
+  - {at: 1s, times: 3, duration: 1s, kill: one}

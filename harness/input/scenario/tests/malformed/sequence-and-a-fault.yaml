@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 1s, crash: one, sequence: [{lasts: 1s, pause: one}]}
+  - {at: 1s, duration: 1s, kill: one, sequence: [{duration: 1s, pause: one}]}

@@ -2,5 +2,5 @@ target: paxos
 faults:
   - at: 1s
     sequence:
-      - {lasts: 1s, pause: one}
-      - {at: 3s, lasts: 1s, crash: one}
+      - {duration: 1s, pause: one}
+      - {at: 3s, duration: 1s, kill: one}

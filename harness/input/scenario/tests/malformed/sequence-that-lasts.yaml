@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 4s, sequence: [{lasts: 1s, pause: one}]}
+  - {at: 1s, duration: 4s, sequence: [{duration: 1s, pause: one}]}

@@ -1,2 +1,2 @@
 workload: register
-time: 10s
+duration: 10s

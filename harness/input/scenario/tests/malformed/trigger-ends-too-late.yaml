@@ -1,5 +1,5 @@
 target: paxos
-time: 5s
+duration: 5s
 faults:
-  - {name: a, at: 1s, lasts: 3s, crash: one}
-  - {when: {ends: a}, after: 500ms, lasts: 2s, pause: one}
+  - {name: a, at: 1s, duration: 3s, kill: one}
+  - {when: {ends: a}, after: 500ms, duration: 2s, pause: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: primary, lasts: 1s, crash: one}
+  - {when: leader, duration: 1s, kill: one}

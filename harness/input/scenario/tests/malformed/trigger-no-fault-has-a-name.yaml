@@ -1,4 +1,4 @@
 target: paxos
 faults:
-  - {at: 1s, lasts: 1s, partition: halves}
-  - {when: {starts: cut}, lasts: 1s, crash: one}
+  - {at: 1s, duration: 1s, partition: halves}
+  - {when: {starts: cut}, duration: 1s, kill: one}

@@ -1,4 +1,4 @@
 target: paxos
 faults:
-  - {name: first, at: 1s, lasts: 1s, crash: one}
-  - {when: {ends: first, nth: 2}, lasts: 1s, crash: one}
+  - {name: first, at: 1s, duration: 1s, kill: one}
+  - {when: {ends: first, nth: 2}, duration: 1s, kill: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: {node: n1, becomes: down, nth: 0}, lasts: 1s, crash: one}
+  - {when: {node: n1, becomes: down, nth: 0}, duration: 1s, kill: one}

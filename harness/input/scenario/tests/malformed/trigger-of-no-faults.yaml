@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: {starts: []}, lasts: 1s, crash: one}
+  - {when: {starts: []}, duration: 1s, kill: one}

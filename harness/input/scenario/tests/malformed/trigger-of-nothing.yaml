@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: {node: n2}, lasts: 1s, crash: one}
+  - {when: {node: n2}, duration: 1s, kill: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: {becomes: primary, operations: 5}, lasts: 1s, crash: one}
+  - {when: {becomes: leader, operations: 5}, duration: 1s, kill: one}

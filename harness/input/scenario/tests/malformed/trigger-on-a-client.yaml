@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: {node: c1, becomes: down}, lasts: 1s, crash: one}
+  - {when: {node: c1, becomes: down}, duration: 1s, kill: one}

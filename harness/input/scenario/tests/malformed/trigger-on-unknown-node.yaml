@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: {node: n9, becomes: down}, lasts: 1s, crash: one}
+  - {when: {node: n9, becomes: down}, duration: 1s, kill: one}

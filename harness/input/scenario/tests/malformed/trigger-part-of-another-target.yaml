@@ -1,3 +1,3 @@
 target: quorum
 faults:
-  - {when: {node: n2, becomes: primary}, lasts: 1s, crash: one}
+  - {when: {node: n2, becomes: leader}, duration: 1s, kill: one}

@@ -1,4 +1,4 @@
 target: paxos
 faults:
-  - {name: the-cut, at: 1s, lasts: 1s, partition: halves}
-  - {when: {ends: the-cute}, lasts: 1s, crash: one}
+  - {name: the-cut, at: 1s, duration: 1s, partition: halves}
+  - {when: {ends: the-cute}, duration: 1s, kill: one}

@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: {node: n2, become: primary}, lasts: 1s, crash: one}
+  - {when: {node: n2, become: leader}, duration: 1s, kill: one}

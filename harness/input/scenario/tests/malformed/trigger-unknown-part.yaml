@@ -1,3 +1,3 @@
 target: paxos
 faults:
-  - {when: {node: n2, becomes: leeder}, lasts: 1s, crash: one}
+  - {when: {node: n2, becomes: leeder}, duration: 1s, kill: one}

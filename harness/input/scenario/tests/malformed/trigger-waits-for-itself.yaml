@@ -1,4 +1,4 @@
 target: paxos
 faults:
-  - {name: a, when: {ends: b}, lasts: 1s, crash: one}
-  - {name: b, when: {starts: a}, lasts: 1s, pause: one}
+  - {name: a, when: {ends: b}, duration: 1s, kill: one}
+  - {name: b, when: {starts: a}, duration: 1s, pause: one}

@@ -75,10 +75,10 @@ target:
     context: {run: {command: [sh, -c, "echo $(id -u) $(cat /data/initial)"], match: ^999 copied$}, expect: success}
 workload: {kind: register, rate: 50, concurrency: 2}
 limits: {min_ok: 1}
-time: 2s
+duration: 2s
 faults:
-  - {at: 500ms, lasts: 200ms, power-loss: n1}
-  - {at: 500ms, lasts: 200ms, crash: seed1}
+  - {at: 500ms, duration: 200ms, power-loss: n1}
+  - {at: 500ms, duration: 200ms, kill: seed1}
 "#;
 
 fn write(path: &Path, text: &str, mode: u32) {

@@ -170,8 +170,8 @@ fn hosts_can_stay_on_their_own_network_as_root() {
     let first = |output: &str| transcript(in_network(&at("client"), &["198.51.100.1", output]));
     eventually(Duration::from_secs(20), || first("true"), |(code, _)| *code == Some(0));
 
-    let scenario = "{target: {kind: paxos, nodes: 3}, time: 4s, limits: {min_ok: 1}, faults: [{at: 1s, lasts: 2s, \
-                    partition: {links: [[n1, n2], [c1, n1]], one_way: true}}, {at: 1500ms, lasts: 1s, loss: {grudge: halves, \
+    let scenario = "{target: {kind: paxos, nodes: 3}, duration: 4s, limits: {min_ok: 1}, faults: [{at: 1s, duration: 2s, \
+                    partition: {links: [[n1, n2], [c1, n1]], one_way: true}}, {at: 1500ms, duration: 1s, loss: {grudge: halves, \
                     share: 30%}}], hosts: {ssh: [198.51.100.1, 198.51.100.2, 198.51.100.3], network: host}}";
     fs::write(at("lan.yaml"), scenario).unwrap();
     let duress = |args: &[&str]| {
@@ -189,7 +189,7 @@ fn hosts_can_stay_on_their_own_network_as_root() {
     let (_, output) = transcript(in_network(binary_path(), &["run", peers, "--backend", "ssh", hosts]));
     silent_hosts::check_run(folder.path(), &silent_hosts::CASES[..1], &output);
     // A partition without effect is detected. Probes are retried for several seconds, so the fault must be long.
-    let long = "faults=[{at: 0s, lasts: 15s, partition: {links: [[n1, n2]]}}]";
+    let long = "faults=[{at: 0s, duration: 15s, partition: {links: [[n1, n2]]}}]";
     let mut idle = duress(&[keep, "--duration", "16s", "--set", long]);
     idle.env("DURESS_TEST_SABOTAGE", "partition");
     let (code, output) = transcript(idle);
@@ -209,7 +209,7 @@ fn hosts_can_stay_on_their_own_network_as_root() {
     let tables = || first("PATH=$PATH:/usr/sbin nft list tables").1;
     assert_eq!(tables(), "");
     // The fault lasts long enough to log in and inspect the host.
-    let cut = "faults=[{at: 0s, lasts: 55s, partition: {links: [[n1, n2], [c1, n1]]}}]";
+    let cut = "faults=[{at: 0s, duration: 55s, partition: {links: [[n1, n2], [c1, n1]]}}]";
     let log = fs::File::create(at("output")).unwrap();
     let mut run = start(duress(&["--duration", "60s", "--set", cut]).stdout(log.try_clone().unwrap()).stderr(log));
     let look = || (tables(), run.0.try_wait().unwrap());

@@ -35,7 +35,7 @@ fn killed(directory: &Path, kinds: &[Kind], seed: Seed, run: u64) -> bool {
     let mark = format!("DURESS_TEST_MARK=kill-{}-{run}", std::process::id());
     let (name, value) = mark.split_once('=').unwrap();
     let kinds = faults(kinds, seed, run);
-    let at = |number: usize| format!("at: {}ms, lasts: 10s", 20 + 30 * number);
+    let at = |number: usize| format!("at: {}ms, duration: 10s", 20 + 30 * number);
     let faults: Vec<String> =
         kinds.iter().enumerate().map(|(number, kind)| format!("{{{}, {}}}", at(number), scripted(*kind))).collect();
     let faults = format!("faults=[{}]", faults.join(", "));
@@ -137,7 +137,7 @@ fn a_kill_while_it_waits_for_its_own_disks_leaves_nothing_behind() {
     let _machine = reserve_machine();
     let out = tempfile::tempdir().unwrap();
     // Slow disk probes make the kill arrive during a system call.
-    let faults = "faults=[{at: 0s, lasts: 10s, slow-disk: {who: all, by: 800ms}}]";
+    let faults = "faults=[{at: 0s, duration: 10s, slow-disk: {hosts: all, by: 800ms}}]";
     let mut command = duress(&["run", "--nodes", "3", "--rate", "50", "--duration", "20s", "--set", faults]);
     let mut child = start(command.arg("--runs-dir").arg(out.path()).stdout(Stdio::null()).stderr(Stdio::null()));
     let history = out.path().join("paxos-register/latest/history.jsonl");

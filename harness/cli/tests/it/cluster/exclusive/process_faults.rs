@@ -21,14 +21,14 @@ fn overlapping_faults_are_verified_and_healed() {
     let history = valid(
         "6s",
         "500",
-        "{at: 300ms, lasts: 3s, slow: {who: n2, share: 20%}},
-         {at: 900ms, lasts: 500ms, pause: n2},
-         {at: 1s, lasts: 1s, slow: {who: n2, share: 50%}},
-         {at: 500ms, lasts: 2s, crash-loop: {who: n1, every: 30ms}},
-         {at: 1s, lasts: 500ms, crash: n1},
-         {at: 700ms, lasts: 2500ms, descriptors: {who: n3, spare: 1}},
-         {at: 1500ms, lasts: 500ms, crash: n3},
-         {at: 4500ms, lasts: 500ms, crash: all}",
+        "{at: 300ms, duration: 3s, slow: {hosts: n2, share: 20%}},
+         {at: 900ms, duration: 500ms, pause: n2},
+         {at: 1s, duration: 1s, slow: {hosts: n2, share: 50%}},
+         {at: 500ms, duration: 2s, crash-loop: {hosts: n1, every: 30ms}},
+         {at: 1s, duration: 500ms, kill: n1},
+         {at: 700ms, duration: 2500ms, descriptors: {hosts: n3, spare: 1}},
+         {at: 1500ms, duration: 500ms, kill: n3},
+         {at: 4500ms, duration: 500ms, kill: all}",
     );
     let incarnations = metric(&history, 4, "end", "lives_n1");
     assert!(incarnations >= 10.0, "{incarnations} incarnations in 2 s");
@@ -43,7 +43,7 @@ fn an_injected_out_of_memory_crash_is_expected_and_healed() {
     let _machine = reserve_machine();
     // One page of headroom is too little for a growing log.
     retry("a node that runs out of memory", 6, |_| {
-        let history = valid("4s", "100000", "{at: 300ms, lasts: 2500ms, memory: {who: all, headroom: 4KB}}");
+        let history = valid("4s", "100000", "{at: 300ms, duration: 2500ms, memory: {hosts: all, headroom: 4KB}}");
         let died =
             ["n1", "n2", "n3"].map(|node| metric(&history, 1, "end", &format!("deaths_{node}"))).iter().sum::<f64>();
         assert!(!history.contains("unexpectedly"), "an unscheduled end is on record");
@@ -57,8 +57,8 @@ fn an_injected_out_of_memory_crash_is_expected_and_healed() {
 fn a_run_ends_in_which_a_node_moves_while_others_start() {
     let _machine = reserve_machine();
     let out = tempfile::tempdir().unwrap();
-    let moves: String = (1..=12).map(|n| format!(", {{at: {}ms, lasts: 10ms, new-address: n2}}", n * 250)).collect();
-    let faults = format!("faults=[{{at: 0s, lasts: 3500ms, crash-loop: {{who: [n1, n3], every: 1ms}}}}{moves}]");
+    let moves: String = (1..=12).map(|n| format!(", {{at: {}ms, duration: 10ms, new-address: n2}}", n * 250)).collect();
+    let faults = format!("faults=[{{at: 0s, duration: 3500ms, crash-loop: {{hosts: [n1, n3], every: 1ms}}}}{moves}]");
     let mut command = duress(&["run", "-v", "--nodes", "3", "--rate", "50", "--duration", "4s", "--set", &faults]);
     command.arg("--runs-dir").arg(out.path());
     let output = finish(command);

@@ -1,2 +1,0 @@
-target: quorum
-faults: {kinds: [crash], crash: [one, primary]}

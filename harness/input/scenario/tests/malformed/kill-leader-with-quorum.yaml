@@ -1,0 +1,2 @@
+target: quorum
+faults: {kinds: [kill], kill: [one, leader]}

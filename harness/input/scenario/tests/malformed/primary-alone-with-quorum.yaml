@@ -1,5 +1,0 @@
-target: quorum
-faults:
-  - at: 3s
-    lasts: 2s
-    partition: primary-alone

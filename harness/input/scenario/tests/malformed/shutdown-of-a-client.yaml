@@ -1,0 +1,3 @@
+target: paxos
+faults:
+  - {at: 1s, duration: 2s, shutdown: [c1]}
