@@ -1,12 +1,13 @@
-# Runs the linters and every test for a pull request, and for each commit on main.
+# Runs the linters and the tests for a pull request, and for each commit on main. Each night it runs the sweeps.
 name: ci
 on:
   pull_request:
   push: {branches: [main]}
+  schedule: [{cron: '17 3 * * *'}]
 permissions:
   contents: read
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
   # The README's two commands, as an ordinary user and without cargo-nextest.
@@ -33,8 +34,10 @@ jobs:
       - run: sudo sysctl -qw kernel.apparmor_restrict_unprivileged_userns=0 kernel.yama.ptrace_scope=0
       # The tests create namespaces and loop devices, and start a Docker daemon whose data in /tmp cannot be on overlayfs.
       - name: Run .ci/run
+        env:
+          STEPS: ${{ github.event_name == 'schedule' && 'doc examples sweeps' || '' }}
         run: |
-          docker run --rm --init --privileged --volume /dev:/dev --volume /tmp \
+          docker run --rm --init --privileged --env STEPS --volume /dev:/dev --volume /tmp \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
             --volume "$PWD:/checkout:ro" rust:1.95-bookworm \
-            sh -ec 'cp -r /checkout /duress; cd /duress; rustup toolchain install; .ci/run'
+            sh -ec 'cp -r /checkout /duress; cd /duress; rustup toolchain install; .ci/run $STEPS'

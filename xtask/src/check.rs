@@ -25,8 +25,10 @@ pub(crate) enum Step {
     Examples,
     /// Run all tests of the workspace
     Test,
-    /// Run only the tests that `cargo xtask test` leaves out
+    /// Run only the tests of `cargo xtask test --long`
     LongTests,
+    /// Run only the tests of `cargo xtask test --sweeps`
+    Sweeps,
 }
 
 const DEFAULT_STEPS: &[Step] =
@@ -39,7 +41,7 @@ const RAFT_EXAMPLE: &str = "examples/raft-rs";
 pub(crate) fn run(root: &Path, steps: &[Step]) -> Result<(), String> {
     let steps = if steps.is_empty() { DEFAULT_STEPS } else { steps };
     let (tests, others): (Vec<Step>, Vec<Step>) =
-        steps.iter().partition(|step| matches!(step, Step::Test | Step::LongTests));
+        steps.iter().partition(|step| matches!(step, Step::Test | Step::LongTests | Step::Sweeps));
     if tests.is_empty() || others.is_empty() { run_steps(root, steps) } else { run_with_tests(root, &tests, &others) }
 }
 
@@ -84,5 +86,6 @@ fn run_step(root: &Path, step: Step) -> Result<(), String> {
         }
         Step::Test => test::run(root, &Selection::All),
         Step::LongTests => test::run(root, &Selection::Long),
+        Step::Sweeps => test::run(root, &Selection::Sweeps),
     }
 }

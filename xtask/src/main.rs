@@ -35,19 +35,22 @@ enum Task {
         /// Run the long tests instead
         #[arg(long, group = "selection")]
         long: bool,
-        /// Run the quick suite and the long tests
+        /// Run the sweeps over many seeds instead
+        #[arg(long, group = "selection")]
+        sweeps: bool,
+        /// Run the quick suite, the long tests and the sweeps
         #[arg(long, group = "selection")]
         all: bool,
         /// Only build the tests
         #[arg(long, group = "selection")]
         no_run: bool,
-        /// Run the quick and long tests whose names contain one of these
+        /// Run all tests whose names contain one of these
         #[arg(group = "selection")]
         filters: Vec<String>,
     },
     /// Print the Debian packages that the tests need and this machine lacks
     MissingPackages,
-    /// Run everything that CI checks: formatting, lints, documentation and tests
+    /// Check formatting, lints, documentation and tests
     Check {
         /// Run only these steps, in this order
         #[arg(value_enum)]
@@ -83,6 +86,7 @@ fn main() -> ExitCode {
     let done = match Arguments::parse().task {
         Task::Test { no_run: true, .. } => test::build(&root),
         Task::Test { long: true, .. } => test::run(&root, &Selection::Long),
+        Task::Test { sweeps: true, .. } => test::run(&root, &Selection::Sweeps),
         Task::Test { all: true, .. } => test::run(&root, &Selection::All),
         Task::Test { filters, .. } if filters.is_empty() => test::run(&root, &Selection::Quick),
         Task::Test { filters, .. } => test::run(&root, &Selection::Named(filters)),

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use self::selection::LongTests;
+use self::selection::Parts;
 pub(crate) use self::selection::Selection;
 use crate::command::{capture, cargo, collect_errors, execute, target_directory};
 use crate::probe::{MISSING_VARIABLE, OTHERS, PACKAGED, is_met};
@@ -54,17 +54,16 @@ pub(crate) fn build(root: &Path) -> Result<(), String> {
 
 /// Runs the selected tests, and prints what was repeated, ignored and left out.
 pub(crate) fn run(root: &Path, selection: &Selection) -> Result<(), String> {
-    let long_tests = LongTests::read(root)?;
+    let parts = Parts::read(root)?;
     build(root)?;
-    let long_names = list(root, &[], &long_tests.arguments(&Selection::Long))?;
     // Other architectures do not compile the tests of the program simulator.
     if cfg!(target_arch = "x86_64") {
-        long_tests.require_matches(&long_names)?;
+        parts.require_matches(&list(root, &[], &[])?)?;
     }
     let retries = target_directory(root).join("test-retries.txt");
     fs::write(&retries, "").map_err(|error| format!("cannot write {}: {error}", retries.display()))?;
 
-    let arguments = long_tests.arguments(selection);
+    let arguments = parts.arguments(selection);
     let uses_nextest = has_nextest(root);
     let mut command = if uses_nextest { cargo_tests(root, &["nextest", "run"]) } else { libtest(root) };
     command.args(["--no-fail-fast", "--"]).args(&arguments).env("DURESS_TEST_RETRIES", &retries);
@@ -79,7 +78,7 @@ pub(crate) fn run(root: &Path, selection: &Selection) -> Result<(), String> {
     print!("{}", summary(ignored.len(), &missing(PACKAGED), &missing(OTHERS)));
     collect_errors(results)?;
     if let Selection::Quick = selection {
-        println!("The quick suite passed. To run the {} long tests: cargo xtask test --long", long_names.len());
+        println!("The quick suite passed. To run the long tests: cargo xtask test --long");
     }
     Ok(())
 }
@@ -97,7 +96,7 @@ fn libtest(root: &Path) -> Command {
 fn run_doctests(root: &Path, selection: &Selection) -> Result<(), String> {
     let mut command = cargo_tests(root, &["test", "--quiet", "--no-fail-fast"]);
     match selection {
-        Selection::Long => return Ok(()),
+        Selection::Long | Selection::Sweeps => return Ok(()),
         Selection::Named(filters) => command.args(["--doc", "--"]).args(filters),
         // `--doc` would also start rustdoc for each of the many crates with `doctest = false`.
         Selection::Quick | Selection::All => command.args(["--", DOCTEST_FILTER]),

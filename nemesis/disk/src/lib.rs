@@ -41,7 +41,7 @@ pub use delay::Latency;
 pub use error::DiskError;
 pub use intercept::{call_handler, intercept_calls};
 pub use isolated_thread::on_isolated_thread;
-pub use mount::{DEVICE, FuseDisk, open_device, take_syncfs_error};
+pub use mount::{FuseDisk, open_device, take_syncfs_error};
 pub use outside::OutsideFiles;
 pub use overlays::{Overlay, OverlayDevices};
 pub use probe::Prober;
@@ -51,3 +51,6 @@ pub use volume::{
     DirectCall, DirectCalls, DirectOperation, DiskConditions, DiskCounters, FlippedBit, InterruptedWrite, LossReport,
     LossTotals, LostChange, LostPath, Model, PowerCut, SyncBehavior, VirtualClock,
 };
+
+/// The path of the FUSE device.
+pub const DEVICE: &str = "/dev/fuse";

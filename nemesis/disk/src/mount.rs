@@ -24,10 +24,7 @@ use crate::delay::{Delays, Latency};
 use crate::overlays::OverlayDevices;
 use crate::server::{Server, Shared};
 use crate::volume::{DiskConditions, DiskCounters, FlippedBit, LossReport, LossTotals, Model, PowerCut, Volume};
-use crate::{DirectCalls, DiskError, OutsideFiles, VirtualClock, on_isolated_thread};
-
-/// The path of the FUSE device.
-pub const DEVICE: &str = "/dev/fuse";
+use crate::{DEVICE, DirectCalls, DiskError, OutsideFiles, VirtualClock, on_isolated_thread};
 
 /// How long to wait for the server threads after unmounting.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(2);

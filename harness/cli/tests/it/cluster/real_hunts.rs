@@ -98,7 +98,13 @@ fn shards_run_their_own_seeds_and_merge() {
     let merged = workspace.json("merge out", 1);
     let finding = &merged["hunt"]["findings"][0];
     assert_eq!(
-        json!([merged["unfinished"], merged["hunt"]["runs"], finding["signature"], finding["runs"], finding["seed"]]),
+        json!([
+            merged["unfinished"],
+            merged["hunt"]["runs"],
+            finding["signature"],
+            finding["runs"],
+            finding["first_seed"]
+        ]),
         json!([[], 2, "lost", 2, 7])
     );
     assert_eq!(workspace.run(&format!("schedule {}", finding["repro"].as_str().unwrap())).0, 0);

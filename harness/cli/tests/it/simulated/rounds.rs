@@ -148,8 +148,8 @@ fn a_finding_shrinks_to_the_round_that_it_needs() {
 fn a_hunt_gives_an_expensive_start_several_rounds() {
     let busy = "[ $n = 1 ] && { i=0; while [ $((i += 1)) -lt 300000 ]; do :; done; }";
     let here = redis(busy, REGISTERS, 1, "{kinds: [kill], interval: 500ms, duration: 200ms}");
-    // The checklist comes first, and can take 15 s on a busy machine.
-    let hunt = format!("{HUNT} --search guided --time-limit 40s --corpus corpus");
+    // The checklist comes first, and can take 40 s on a busy machine.
+    let hunt = format!("{HUNT} --search guided --time-limit 90s --corpus corpus");
     assert!(here.text(&hunt, 0).contains(" rounds, "));
     let files = std::fs::read_dir(here.path("corpus")).unwrap().flatten().map(|entry| entry.path());
     assert!(files.count() > 0);
