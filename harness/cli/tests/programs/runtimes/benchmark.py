@@ -94,7 +94,7 @@ def simulate(command: list[str]) -> Run:
         raise RunFailed(f"exit code {done.returncode}: {(done.stderr or done.stdout).strip()}")
     record = json.loads(done.stdout)["simulation"]
     if record.get("aborted"):
-        raise RunFailed(record["aborted"]["observation"])
+        raise RunFailed(record["aborted"])
     hashes = (record["trace_hash"], record["message_hash"])
     return Run(hashes, VERDICTS[done.returncode], record["virtual_s"], record["cpu_s"])
 
