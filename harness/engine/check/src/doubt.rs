@@ -6,8 +6,7 @@
 
 use std::sync::Arc;
 
-use duress_checker_api::nil_reads::Reads;
-use duress_checker_api::{Class, Report, Run, RunView, Verdict};
+use duress_checker_api::{Class, Report, Verdict};
 use duress_core::history::NilRead;
 use duress_core::history::packed::CompactHistory;
 use duress_formats::{Doubt, OtherReading, other_readings};
@@ -61,29 +60,14 @@ pub(crate) fn withhold_doubted<'d>(
 pub(crate) fn withhold_discarded(
     checked: &mut Checked,
     history: &CompactHistory,
-    again: Option<&Input>,
-    reading: &ReadOptions,
-    timer: Timer,
     check: &dyn Fn(&Arc<CompactHistory>) -> Result<Checked, Error>,
 ) -> Result<(), Error> {
     let is_valid = |report: &Report| report.verdict == Verdict::Valid;
-    let has_discarded = || match RunView::imported(history) {
-        Some(run) => Reads::of(&run).discarded > 0,
-        None => Reads::of(&(&Run::imported(history.expanded())).into()).discarded > 0,
-    };
-    // A history in memory has the conventions that its caller chose.
-    let is_chosen = reading.nil_read.is_some() || matches!(again, Some(Input::History(_)));
-    let may_discard = !is_chosen && history.sample().conventions.nil_read == NilRead::Unknown;
-    if !may_discard || !checked.iter().any(|(report, _)| is_valid(report)) || !has_discarded() {
+    let may_discard = history.sample().conventions.nil_read == NilRead::Unknown;
+    if !may_discard || !checked.iter().any(|(report, _)| is_valid(report)) || !history.has_nil_read() {
         return Ok(());
     }
-    let again = again.cloned();
-    let mut plan = reading.clone();
-    plan.nil_read = Some(NilRead::Unset);
-    let others = match timer.run(move || again.map(|input| input.read_repeatable(&plan)))?.flatten() {
-        Some(read) => check(&read?.0.history)?,
-        None => Vec::new(),
-    };
+    let others = check(&Arc::new(history.with_nil_read(NilRead::Unset)))?;
     for (at, (report, _)) in checked.iter_mut().enumerate().filter(|(_, (report, _))| is_valid(report)) {
         let other = others.get(at).map(|(other, _)| other);
         if other.is_none_or(|other| other.verdict != Verdict::Valid) {

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::Measurement;
 use crate::bytes::{Bytes, bytes_of};
 use crate::description::RPC_TIMEOUT;
+use crate::id_map::IdMap;
 
 /// Timeouts are counted in sweeps, not in elapsed time, so that a node that resumes from a pause first reads the replies
 /// that wait for it.
@@ -72,7 +73,6 @@ pub struct Caller {
 }
 
 /// Work that a handler has left for its node.
-#[derive(Clone)]
 pub(crate) enum Output<M, R, C> {
     Send(NodeId, Envelope<M>),
     Append(R),
@@ -113,7 +113,6 @@ struct Group<M, C> {
 /// `M` is the message type and `R` the log record. `C` is a *continuation*: the state that a node attaches to a call or
 /// an alarm, and gets back with the result. Messages and client replies leave only when all earlier records are durable.
 /// A node may send to itself.
-#[derive(Clone)]
 pub struct Context<M, R, C> {
     /// This node.
     pub me: NodeId,
@@ -126,11 +125,12 @@ pub struct Context<M, R, C> {
     next_id: u32,
     rpc_timeout: Duration,
     request_timeout: Duration,
-    calls: BTreeMap<u32, Pending<M, C>>,
-    groups: BTreeMap<u32, Group<M, C>>,
-    pub(crate) alarms: BTreeMap<u32, C>,
+    calls: IdMap<Pending<M, C>>,
+    groups: IdMap<Group<M, C>>,
+    pub(crate) alarms: IdMap<C>,
     /// The unanswered client requests, with their remaining sweeps.
     requests: BTreeMap<RequestId, u32>,
+    /// Invariant: empty between steps.
     pub(crate) outputs: VecDeque<Output<M, R, C>>,
 }
 
@@ -151,9 +151,9 @@ impl<M: Clone, R, C> Context<M, R, C> {
             next_id: 0,
             rpc_timeout,
             request_timeout,
-            calls: BTreeMap::new(),
-            groups: BTreeMap::new(),
-            alarms: BTreeMap::new(),
+            calls: IdMap::new(),
+            groups: IdMap::new(),
+            alarms: IdMap::new(),
             requests: BTreeMap::new(),
             outputs: VecDeque::new(),
         }
@@ -329,16 +329,17 @@ impl<M: Clone, R, C> Context<M, R, C> {
 
     /// Ends a call with its reply, or with `None` after the timeout.
     pub(crate) fn end_call(&mut self, id: u32, reply: Option<M>) {
-        let Some(Pending { to, owner, .. }) = self.calls.remove(&id) else { return };
+        let Some(Pending { to, owner, .. }) = self.calls.remove(id) else { return };
         match owner {
             Owner::Single(continuation) => self.outputs.push_back(Output::Replied(continuation, to, reply)),
             Owner::Group { id, position } => {
-                let Some(mut group) = self.groups.remove(&id) else { return };
+                let Some(group) = self.groups.get_mut(id) else { return };
                 group.replies[position] = reply;
                 group.outstanding -= 1;
-                match group.outstanding {
-                    0 => self.outputs.push_back(Output::Gathered(group.continuation, group.replies)),
-                    _ => _ = self.groups.insert(id, group),
+                if group.outstanding == 0
+                    && let Some(group) = self.groups.remove(id)
+                {
+                    self.outputs.push_back(Output::Gathered(group.continuation, group.replies));
                 }
             }
         }
@@ -368,9 +369,9 @@ impl<M: Clone, R, C> Context<M, R, C> {
         for (id, call) in self.calls.iter_mut() {
             call.sweeps = call.sweeps.saturating_add(sweeps);
             if call.sweeps > call.max_sweeps {
-                expired.push(*id);
+                expired.push(id);
             } else if call.sweeps.is_multiple_of(SWEEPS_PER_RETRANSMISSION) {
-                let envelope = Envelope { message: call.message.clone(), kind: Kind::Call(*id) };
+                let envelope = Envelope { message: call.message.clone(), kind: Kind::Call(id) };
                 self.outputs.push_back(Output::Send(call.to, envelope));
             }
         }
@@ -386,7 +387,20 @@ impl<M: Clone, R, C> Context<M, R, C> {
     }
 }
 
-impl<M: Hash, R, C: Hash> Context<M, R, C> {
+impl<M: Clone + Hash, R, C: Clone + Hash> Context<M, R, C> {
+    /// Copies everything that outlasts a step.
+    pub(crate) fn clone_state(&self) -> Self {
+        debug_assert!(self.outputs.is_empty(), "a node is copied only between steps");
+        Context {
+            calls: self.calls.clone(),
+            groups: self.groups.clone(),
+            alarms: self.alarms.clone(),
+            requests: self.requests.clone(),
+            outputs: VecDeque::new(),
+            ..*self
+        }
+    }
+
     /// Hashes everything that outlasts a step.
     pub(crate) fn hash_state(&self, bytes: &mut Bytes) {
         (self.seed.0, self.draws, self.next_id, &self.calls, &self.groups, &self.alarms, &self.requests).hash(bytes);

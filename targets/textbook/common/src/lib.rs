@@ -13,6 +13,7 @@ mod blob;
 mod bytes;
 mod context;
 mod description;
+mod id_map;
 mod inspection;
 mod measurement;
 mod node;

@@ -231,7 +231,7 @@ impl<S: System> Machine for Node<S> {
                 self.cx.sweep(deadline.map(|deadline| now.monotonic.saturating_sub(deadline)));
             }
             Input::Timer(Timer::Alarm(id)) => {
-                if let Some(then) = self.cx.alarms.remove(&id) {
+                if let Some(then) = self.cx.alarms.remove(id) {
                     self.system.alarm(then, &mut self.cx);
                 }
             }
@@ -318,7 +318,7 @@ impl<S: Inspectable> Clone for Node<S> {
         let Node { system, cx, journal, unsynced, state } = self;
         Node {
             system: system.clone(),
-            cx: cx.clone(),
+            cx: cx.clone_state(),
             journal: journal.clone(),
             unsynced: unsynced.clone(),
             state: *state,

@@ -1,7 +1,7 @@
 //! A history that is either packed or expanded, behind one interface.
 
 use std::borrow::Cow;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use super::counts::Counts;
 use super::entries::Entries;
@@ -9,7 +9,7 @@ use super::numeric::{HistorySubset, NumericHistory, NumericOperations};
 use super::run::PackedRun;
 use super::table::Table;
 use crate::history::transactions::{self, OPEN};
-use crate::history::{Format, Function, Imported, Moment, Operation, OperationRef, Outcome, Process};
+use crate::history::{Format, Function, Imported, Moment, NilRead, Operation, OperationRef, Outcome, Process, Value};
 
 /// An operation without its values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub struct CompactHistory {
     /// Has all operations if `form` is `None`.
     sample: Imported,
     counts: Counts,
-    form: Option<PackedForm>,
+    form: Option<Arc<PackedForm>>,
     expanded: OnceLock<Imported>,
 }
 
@@ -84,7 +84,26 @@ impl CompactHistory {
     /// A packed history. `sample` has an example of each kind of operation.
     #[doc(hidden)]
     pub fn packed(sample: Imported, counts: Counts, form: PackedForm) -> CompactHistory {
-        CompactHistory { sample, counts, form: Some(form), expanded: OnceLock::new() }
+        CompactHistory { sample, counts, form: Some(Arc::new(form)), expanded: OnceLock::new() }
+    }
+
+    /// The same history with another meaning of its reads of nil. Packed operations are shared, and others copied.
+    pub fn with_nil_read(&self, nil_read: NilRead) -> CompactHistory {
+        let mut sample = self.sample.clone();
+        sample.conventions.nil_read = nil_read;
+        CompactHistory { sample, counts: self.counts, form: self.form.clone(), expanded: OnceLock::new() }
+    }
+
+    /// Whether a successful read returned nil. Does not expand the history.
+    pub fn has_nil_read(&self) -> bool {
+        let is_nil_read = |at: usize| {
+            if !self.function(at).is_read() {
+                return false;
+            }
+            let read = self.operation(at);
+            read.outcome == Outcome::Ok && read.result == Some(Value::Nil)
+        };
+        (0..self.counts.operations).any(is_nil_read)
     }
 
     /// The size of the history.
@@ -105,7 +124,7 @@ impl CompactHistory {
 
     /// The rows of a packed history without transactions.
     pub fn table(&self) -> Option<&Table> {
-        let Some(PackedForm::Table(table)) = &self.form else { return None };
+        let Some(PackedForm::Table(table)) = self.form.as_deref() else { return None };
         Some(table)
     }
 
@@ -116,14 +135,14 @@ impl CompactHistory {
 
     /// The input of the transaction engine, for a packed history of transactions.
     pub fn transactions(&self) -> Option<&NumericHistory> {
-        let Some(PackedForm::Transactions(numeric, _)) = &self.form else { return None };
+        let Some(PackedForm::Transactions(numeric, _)) = self.form.as_deref() else { return None };
         Some(numeric)
     }
 
     /// The rows of a packed native history.
     #[doc(hidden)]
     pub fn run(&self) -> Option<&PackedRun> {
-        let Some(PackedForm::Run(run)) = &self.form else { return None };
+        let Some(PackedForm::Run(run)) = self.form.as_deref() else { return None };
         Some(run)
     }
 
@@ -133,7 +152,7 @@ impl CompactHistory {
     /// If there is no such operation.
     #[inline]
     pub fn outline(&self, at: usize) -> OperationOutline {
-        let (process, outcome, invoked, completed, entries) = match &self.form {
+        let (process, outcome, invoked, completed, entries) = match self.form.as_deref() {
             None => return OperationOutline::from(&self.sample.operations[at]),
             Some(PackedForm::Run(run)) => return run.operation(at).into(),
             Some(PackedForm::Table(table)) => {
@@ -159,7 +178,7 @@ impl CompactHistory {
     /// # Panics
     /// If there is no such operation.
     pub fn function(&self, at: usize) -> Function {
-        match &self.form {
+        match self.form.as_deref() {
             None => self.sample.operations[at].op.f.clone(),
             Some(PackedForm::Table(table)) => table.rows()[at].verb.function(),
             Some(PackedForm::Transactions(..)) => Function::Txn,
@@ -172,7 +191,7 @@ impl CompactHistory {
     /// # Panics
     /// If there is no such operation.
     pub fn operation(&self, at: usize) -> Cow<'_, Operation> {
-        match &self.form {
+        match self.form.as_deref() {
             None => Cow::Borrowed(&self.sample.operations[at]),
             Some(PackedForm::Run(run)) => Cow::Owned(run.operation(at).cloned()),
             Some(PackedForm::Table(table)) => Cow::Owned(table.operation(&table.rows()[at])),

@@ -63,7 +63,10 @@ pub fn check_detailed(input: Input, options: &Options) -> Result<CheckedHistory,
     let check = |history: &Arc<CompactHistory>| check_history(history, &options.models, settings, timer);
     let mut checked = check(&read.history)?;
     doubt::withhold_doubted(&mut checked, &read.doubts, again.as_ref(), &plan, timer, &check)?;
-    doubt::withhold_discarded(&mut checked, &read.history, again.as_ref(), &plan, timer, &check)?;
+    // A history in memory has the conventions that its caller chose.
+    if plan.nil_read.is_none() && !matches!(again, Some(Input::History(_))) {
+        doubt::withhold_discarded(&mut checked, &read.history, &check)?;
+    }
     doubt::withhold_violations(&mut checked, &read, again, &plan, timer, &check)?;
     let unfinished = match RunView::imported(&read.history) {
         Some(run) => duress_checker_api::unfinished(&run),
