@@ -157,3 +157,20 @@ fn a_custom_checker_runs_even_if_it_has_a_built_in_name() {
     let options = Options { models: vec![Model::new(RejectAll)], ..Options::default() };
     assert_eq!(check(Input::History(history.into()), &options).unwrap().verdict, Verdict::Invalid);
 }
+
+#[test]
+fn a_nil_read_in_a_packed_history_is_checked_with_both_meanings() {
+    let write = "{:type :invoke, :process 0, :f :write, :value 1}\n{:type :ok, :process 0, :f :write, :value 1}\n";
+    let read = |value: &str| {
+        format!(
+            "{{:type :invoke, :process 0, :f :read, :value nil}}\n{{:type :ok, :process 0, :f :read, :value {value}}}\n"
+        )
+    };
+    let verdict = |operations: &[&str]| {
+        let text = operations.concat() + &"\n".repeat(512 << 10);
+        assert!(compact::read(text.as_bytes(), None, &ReadOptions::default()).unwrap().is_packed());
+        check(Input::Bytes(text.into_bytes().into()), &Options::default()).unwrap().verdict
+    };
+    assert_eq!(verdict(&[&read("nil"), write, &read("1")]), Verdict::Valid);
+    assert_eq!(verdict(&[write, &read("1"), &read("nil")]), Verdict::Unknown);
+}
