@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 /// A map in the order of its IDs, which are mostly inserted in that order.
 ///
-/// Every system has its own instances of this type. As `BTreeMap`s, they are a quarter of the textbook's machine code.
+/// Every system compiles its own instances of this type, and a `BTreeMap` takes much longer to compile.
 #[derive(Clone)]
 pub(crate) struct IdMap<T> {
     /// Invariant: sorted by ID, and at most half of the entries are removed ones.
