@@ -1,6 +1,7 @@
 //! The state of the target at the start of a history.
 
 use duress_core::history::Value;
+use duress_core::history::syntax::SyntaxError;
 use duress_core::plugin::Opt;
 
 /// The state at the start of a history.
@@ -28,17 +29,32 @@ impl Initial {
     }
 }
 
+/// An initial state that cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum InitialError {
+    /// A key or a value is not EDN.
+    #[error(transparent)]
+    Syntax(#[from] SyntaxError),
+    /// This part of a map has no `=`.
+    #[error("{0} is not a key=value pair")]
+    NotAPair(String),
+    /// A map has this key twice.
+    #[error("duplicate key {0}")]
+    DuplicateKey(Value),
+}
+
 impl std::str::FromStr for Initial {
-    type Err = String;
+    type Err = InitialError;
 
     /// Parses `any`, an EDN or JSON value (a bare word is a string), or a map written as `x=0,y=0`.
-    fn from_str(text: &str) -> Result<Initial, String> {
+    fn from_str(text: &str) -> Result<Initial, InitialError> {
         // As EDN, {"x":0} is a map from "x" to :0.
         if let Some(json) = Value::from_json(text).filter(|_| text.starts_with('{')) {
             return Ok(Initial::Given(json));
         }
         let value = |text: &str| match text.trim().parse::<Value>()? {
-            Value::Symbol(word) => Ok::<_, String>(Value::Text(word)),
+            Value::Symbol(word) => Ok::<_, InitialError>(Value::Text(word)),
             other => Ok(other),
         };
         if text == "any" {
@@ -49,10 +65,10 @@ impl std::str::FromStr for Initial {
         }
         let pair = |pair: &str| match pair.split_once('=') {
             Some((key, initial)) => Ok((value(key)?, value(initial)?)),
-            None => Err(format!("{pair} is not a key=value pair")),
+            None => Err(InitialError::NotAPair(pair.into())),
         };
-        let pairs = text.split(',').map(pair).collect::<Result<_, String>>()?;
-        Value::map(pairs).map(Initial::Given).map_err(|duplicate| format!("duplicate key {duplicate}"))
+        let pairs = text.split(',').map(pair).collect::<Result<_, InitialError>>()?;
+        Value::map(pairs).map(Initial::Given).map_err(InitialError::DuplicateKey)
     }
 }
 

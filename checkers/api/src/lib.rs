@@ -57,7 +57,7 @@ pub use self::coverage::Coverage;
 pub use self::decision::{Decision, Unmet, decide};
 pub use self::examiner::{Examiner, check_all, over_budget};
 pub use self::filtered::FilteredChecker;
-pub use self::initial::Initial;
+pub use self::initial::{Initial, InitialError};
 pub use self::lock_op::LockOp;
 pub use self::obligation::Obligation;
 pub use self::register_op::RegisterOp;

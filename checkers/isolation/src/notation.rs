@@ -12,7 +12,8 @@
 use std::collections::BTreeMap;
 
 use crate::history::{
-    NONE, StepOp, Transaction, TransactionHistory, TransactionHistoryBuilder, TransactionKind, TransactionOutcome,
+    NONE, Reused, StepOp, Transaction, TransactionHistory, TransactionHistoryBuilder, TransactionKind,
+    TransactionOutcome,
 };
 
 /// A parsed micro-operation.
@@ -37,12 +38,20 @@ pub struct ParsedTransaction {
     pub steps: Vec<ParsedStep>,
 }
 
-/// Reads transactions; the error says which line is wrong and why.
-pub fn parse(text: &str) -> Result<Vec<ParsedTransaction>, String> {
-    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let parsed: Result<Vec<ParsedTransaction>, String> =
-        lines.map(|line| transaction(line).map_err(|e| format!("{line}: {e}"))).collect();
-    let mut parsed = parsed?;
+/// A line that is not a transaction.
+#[derive(Debug, thiserror::Error)]
+#[error("{line}: {reason}")]
+pub struct NotationError {
+    line: String,
+    reason: String,
+}
+
+/// Reads transactions, and sorts them by their start.
+pub fn parse(text: &str) -> Result<Vec<ParsedTransaction>, NotationError> {
+    let mut parsed = Vec::new();
+    for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
+        parsed.push(transaction(line).map_err(|reason| NotationError { line: line.into(), reason })?);
+    }
     parsed.sort_by_key(|transaction| transaction.begin);
     Ok(parsed)
 }
@@ -128,7 +137,7 @@ impl NotationInterner {
 }
 
 /// The history of some transactions. The error says which value was written twice.
-pub fn history(kind: TransactionKind, transaction: &[ParsedTransaction]) -> Result<TransactionHistory, String> {
+pub fn history(kind: TransactionKind, transaction: &[ParsedTransaction]) -> Result<TransactionHistory, Reused> {
     let mut builder = TransactionHistoryBuilder::new(kind, true);
     let mut names = NotationInterner::default();
     let mut sessions: Vec<&str> = Vec::new();
@@ -146,5 +155,5 @@ pub fn history(kind: TransactionKind, transaction: &[ParsedTransaction]) -> Resu
             completed,
         });
     }
-    builder.finish().map_err(|reused| format!("{reused:?}"))
+    builder.finish()
 }

@@ -20,7 +20,7 @@ mod store;
 pub use driver::Hunt;
 pub use executor::{HuntEvent, Notify, Overtime};
 pub use finished::FinishedHunt;
-pub use options::{HuntOptions, HuntRequest, Resume, Search};
+pub use options::{HuntOptions, HuntRequest, Resume, Search, UnknownSearch};
 #[cfg(feature = "run")]
 pub use programs::{FixCheck, FixReport, Goal};
 pub use report::{

@@ -11,7 +11,7 @@ pub use self::level::{Level, Order};
 pub use self::levels::Levels;
 pub use self::phenomenon::Phenomenon;
 use self::rules::MODELS;
-pub use self::rules::{AnomalyName, KeyOrder, model_names};
+pub use self::rules::{AnomalyName, KeyOrder, UnknownAnomaly, model_names};
 
 /// Every level, the strongest first, then SQL's name for one of them, and then Elle's further models.
 const LEVELS: [(&str, &str); Level::ALL.len() + 1 + MODELS.len()] = {

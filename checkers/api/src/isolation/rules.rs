@@ -53,10 +53,20 @@ pub struct AnomalyName {
     pub(crate) order: Option<Order>,
 }
 
-impl FromStr for AnomalyName {
-    type Err = String;
+/// A text that names no anomaly.
+#[derive(Debug, thiserror::Error)]
+#[error("expected one of {}; the name of a cycle may end in -process or -realtime", anomaly_names())]
+pub struct UnknownAnomaly;
 
-    fn from_str(text: &str) -> Result<AnomalyName, String> {
+fn anomaly_names() -> String {
+    // `join` on this array gets unrolled, and LLVM then spends minutes on its length checks.
+    Phenomenon::ALL.iter().fold("G1, G2".to_owned(), |names, next| names + ", " + next.name())
+}
+
+impl FromStr for AnomalyName {
+    type Err = UnknownAnomaly;
+
+    fn from_str(text: &str) -> Result<AnomalyName, UnknownAnomaly> {
         static ALL: [Phenomenon; Phenomenon::ALL.len()] = Phenomenon::ALL;
         let name = normalize(text);
         let (base, order) = match name.rsplit_once('-') {
@@ -76,13 +86,7 @@ impl FromStr for AnomalyName {
             "cyclic-versions" => &[G0, IncompatibleOrder],
             _ => match ALL.iter().find(|phenomenon| phenomenon.name().eq_ignore_ascii_case(base)) {
                 Some(phenomenon) => std::slice::from_ref(phenomenon),
-                None => {
-                    // `join` on this array gets unrolled, and LLVM then spends minutes on its length checks.
-                    let names = ALL.iter().fold("G1, G2".to_owned(), |names, next| names + ", " + next.name());
-                    return Err(format!(
-                        "expected one of {names}; the name of a cycle may end in -process or -realtime"
-                    ));
-                }
+                None => return Err(UnknownAnomaly),
             },
         };
         Ok(AnomalyName { phenomena, order })

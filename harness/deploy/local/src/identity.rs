@@ -82,10 +82,15 @@ impl fmt::Display for ProcessIdentity {
     }
 }
 
-impl FromStr for ProcessIdentity {
-    type Err = String;
+/// A text that is not a [`ProcessIdentity`].
+#[derive(Debug, thiserror::Error)]
+#[error("expected a process identity of the form pid.start.namespace.boot")]
+pub struct InvalidIdentity;
 
-    fn from_str(text: &str) -> Result<ProcessIdentity, String> {
+impl FromStr for ProcessIdentity {
+    type Err = InvalidIdentity;
+
+    fn from_str(text: &str) -> Result<ProcessIdentity, InvalidIdentity> {
         let parts: Vec<&str> = text.splitn(4, '.').collect();
         let identity = match parts[..] {
             [pid, start, namespace, boot] if !boot.is_empty() && boot.len() <= 64 => pid
@@ -96,7 +101,7 @@ impl FromStr for ProcessIdentity {
                 .map(|((pid, start), namespace)| ProcessIdentity { pid, start, namespace, boot: boot.into() }),
             _ => None,
         };
-        identity.ok_or_else(|| "expected a process identity of the form pid.start.namespace.boot".into())
+        identity.ok_or(InvalidIdentity)
     }
 }
 

@@ -35,7 +35,7 @@ pub use cluster::{
 };
 pub use duress_network::{PROBE_PORT, Tunnel, destination_address};
 pub use error::DeployError;
-pub use identity::{ProcessIdentity, ProcessLiveness};
+pub use identity::{InvalidIdentity, ProcessIdentity, ProcessLiveness};
 pub use orphans::{CONTROLLER_VARIABLE, OrphanedProcess, orphaned_processes};
 pub use pidfd::PidFd;
 pub use preflight::{Preflight, PreflightCheck, preflight};

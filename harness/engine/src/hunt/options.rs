@@ -26,12 +26,17 @@ impl fmt::Display for Search {
     }
 }
 
-impl FromStr for Search {
-    type Err = String;
+/// A text that names no [`Search`].
+#[derive(Debug, thiserror::Error)]
+#[error("expected random or guided")]
+pub struct UnknownSearch;
 
-    fn from_str(name: &str) -> Result<Search, String> {
+impl FromStr for Search {
+    type Err = UnknownSearch;
+
+    fn from_str(name: &str) -> Result<Search, UnknownSearch> {
         let search = [Search::Random, Search::Guided].into_iter().find(|search| search.to_string() == name);
-        search.ok_or_else(|| "expected random or guided".into())
+        search.ok_or(UnknownSearch)
     }
 }
 

@@ -59,18 +59,31 @@ pub(crate) fn map_flag(name: &str, argument: &str) -> String {
     }
 }
 
-impl FromStr for MapEntry {
-    type Err = String;
+/// An entry of `--map` that cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum MapEntryError {
+    /// This entry has no `=`.
+    #[error("expected FIELD=COLUMN, found {0}; the fields are {names}", names = field_names())]
+    NotAPair(String),
+    /// No field has this name.
+    #[error("unknown field {0}; the fields are {names}", names = field_names())]
+    UnknownField(String),
+}
 
-    fn from_str(text: &str) -> Result<MapEntry, String> {
-        let known = || Field::names().chain(Directive::ALL.map(Directive::name)).collect::<Vec<_>>().join(", ");
-        let (name, column) = text
-            .split_once('=')
-            .ok_or_else(|| format!("expected FIELD=COLUMN, found {text}; the fields are {}", known()))?;
+fn field_names() -> String {
+    Field::names().chain(Directive::ALL.map(Directive::name)).collect::<Vec<_>>().join(", ")
+}
+
+impl FromStr for MapEntry {
+    type Err = MapEntryError;
+
+    fn from_str(text: &str) -> Result<MapEntry, MapEntryError> {
+        let (name, column) = text.split_once('=').ok_or_else(|| MapEntryError::NotAPair(text.into()))?;
         if let Some(directive) = Directive::ALL.into_iter().find(|directive| directive.name() == name) {
             return Ok(MapEntry::Directive(directive, column.into()));
         }
-        let field = Field::named(name).ok_or_else(|| format!("unknown field {name}; the fields are {}", known()))?;
+        let field = Field::named(name).ok_or_else(|| MapEntryError::UnknownField(name.into()))?;
         Ok(MapEntry::Field(field, column.into()))
     }
 }

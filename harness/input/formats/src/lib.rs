@@ -48,7 +48,7 @@ pub use duress_core::history::{
 };
 
 pub use self::alternatives::{OtherReading, other_readings};
-pub use self::columns::{ColumnMap, Directive, MapEntry};
+pub use self::columns::{ColumnMap, Directive, MapEntry, MapEntryError};
 pub use self::conventions::states_conventions;
 pub use self::detect::detect;
 pub use self::doubt::Doubt;

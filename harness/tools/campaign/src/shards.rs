@@ -17,5 +17,5 @@ pub use file::{ShardFile, file_stem, read, reopen, result_files};
 pub use matrix::{CellResult, MatrixResult};
 pub use merge::{Merged, merge};
 pub use result::{Payload, ShardResult};
-pub use shard::{Shard, ranges};
+pub use shard::{InvalidShard, Shard, ranges};
 pub use suite::{SuiteEntry, SuiteResult};

@@ -84,7 +84,7 @@ fn describe(undo: &Undo) -> String {
 
 /// Parses a process identity and determines whether the process is still alive.
 fn liveness(text: &str) -> Result<(ProcessIdentity, ProcessLiveness), CleanupOutcome> {
-    let identity: ProcessIdentity = text.parse().map_err(CleanupOutcome::Skipped)?;
+    let identity = text.parse::<ProcessIdentity>().map_err(|error| CleanupOutcome::Skipped(error.to_string()))?;
     let liveness = identity.liveness().map_err(|e| CleanupOutcome::Failed(e.to_string()))?;
     Ok((identity, liveness))
 }

@@ -409,15 +409,15 @@ impl<'a> Parser<'a> {
 }
 
 impl std::str::FromStr for Value {
-    type Err = String;
+    type Err = SyntaxError;
 
     /// Parses EDN.
-    fn from_str(text: &str) -> Result<Value, String> {
+    fn from_str(text: &str) -> Result<Value, SyntaxError> {
         let mut parser = Parser::new(text, 0);
-        match parser.value() {
-            Ok(value) if parser.peek().is_ok_and(|rest| rest.is_none()) => Ok(value),
-            Ok(_) => Err(format!("trailing characters after the value in {}", quote(text))),
-            Err(error) => Err(error.message),
+        let value = parser.value()?;
+        match parser.peek() {
+            Ok(None) => Ok(value),
+            _ => Err(SyntaxError::new(parser.at(), format!("trailing characters after the value in {}", quote(text)))),
         }
     }
 }
@@ -438,7 +438,8 @@ pub fn quote(text: &str) -> String {
 }
 
 /// A syntax error at a byte offset, not yet resolved to a line and column.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
 pub struct SyntaxError {
     /// The byte offset of the error.
     pub at: usize,

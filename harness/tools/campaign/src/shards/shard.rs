@@ -66,11 +66,16 @@ impl Shard {
     }
 }
 
+/// A text that names no [`Shard`].
+#[derive(Debug, thiserror::Error)]
+#[error("expected INDEX/COUNT with 1 <= INDEX <= COUNT <= {}, such as 2/5", Shard::MAX_COUNT)]
+pub struct InvalidShard;
+
 /// Parses `2/5`. `1+1/5` is the same shard, for schedulers that count from 0 and cannot add.
 impl FromStr for Shard {
-    type Err = String;
+    type Err = InvalidShard;
 
-    fn from_str(text: &str) -> Result<Shard, String> {
+    fn from_str(text: &str) -> Result<Shard, InvalidShard> {
         let parse = |(index, count): (&str, &str)| {
             let index = match index.strip_suffix("+1") {
                 Some(from_zero) => from_zero.parse::<u32>().ok()?.checked_add(1)?,
@@ -78,10 +83,7 @@ impl FromStr for Shard {
             };
             Shard::new(index, count.parse().ok()?)
         };
-        let shard = text.split_once('/').and_then(parse);
-        shard.ok_or_else(|| {
-            format!("expected INDEX/COUNT with 1 <= INDEX <= COUNT <= {}, such as 2/5", Shard::MAX_COUNT)
-        })
+        text.split_once('/').and_then(parse).ok_or(InvalidShard)
     }
 }
 
