@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use duress_core::history::Host;
-use duress_deploy_api::clocks::{Change, Clock, ClockScope, ClockState};
+use duress_deploy_api::clocks::{Change, Clock, ClockScope};
 use duress_deploy_api::{Deployment, Error, ProcessId};
 use duress_fault::{ClockChange, ClockKind, Clocks, Skew};
 use parking_lot::Mutex;
@@ -21,10 +21,8 @@ pub(crate) fn kernel_clocks(kind: ClockKind) -> &'static [Clock] {
 pub(crate) struct ActiveSkew {
     pub(crate) clocks: Clocks,
     pub(crate) change: ClockChange,
-    /// The clock state of the process before the fault, if it could be read.
-    pub(crate) before: Option<ClockState>,
-    /// The error, if injection failed.
-    pub(crate) error: Option<Error>,
+    /// How the injection failed, if it did.
+    pub(crate) problems: Vec<String>,
     /// The fault is recorded but not injected, to test that verification notices.
     pub(crate) sabotaged: bool,
 }
@@ -139,7 +137,7 @@ pub(crate) fn heal(
 
 /// The clock changes that inject `change` into unskewed clocks.
 pub(crate) fn initial_changes(clocks: Clocks, change: ClockChange) -> Vec<(Clock, Change)> {
-    changes_for_last(&[ActiveSkew { clocks, change, before: None, error: None, sabotaged: false }])
+    changes_for_last(&[ActiveSkew { clocks, change, problems: Vec::new(), sabotaged: false }])
 }
 
 /// Whether skews apply to the host's kernel clocks rather than to a process.
@@ -169,7 +167,7 @@ mod tests {
     use std::time::Duration;
 
     fn skew(clocks: Clocks, change: ClockChange) -> ActiveSkew {
-        ActiveSkew { clocks, change, before: None, error: None, sabotaged: false }
+        ActiveSkew { clocks, change, problems: Vec::new(), sabotaged: false }
     }
 
     #[test]

@@ -24,6 +24,16 @@ fn clock_faults_are_verified_and_survive_restarts() {
     assert!(offsets.any(|offset| (offset - 59_000.0).abs() < 0.1));
 }
 
+/// The clock is watched for at least 30 ms after each jump, and meanwhile the heal of the previous one moves it back.
+#[requires("userns")]
+#[test]
+fn a_jump_is_verified_while_another_on_its_host_heals() {
+    let jumps =
+        (1..=5).map(|nth| format!("{{at: {}ms, duration: 520ms, clock-jump: {{hosts: n1, by: {nth}s}}}}", nth * 500));
+    let faults = format!("faults=[{}]", jumps.collect::<Vec<_>>().join(", "));
+    real("--duration 4s --rate 300 --nodes 3").set(&faults).valid("faults-proven");
+}
+
 /// A client host does not read the wall clock. Skewing it has no effect, so the run proves nothing.
 #[requires("userns")]
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use duress_core::history::{Host, Stage};
 use duress_deploy_api::clocks::{Clock, ClockSamples, SamplingGoal};
-use duress_deploy_api::{ErrorKind, Process, ProcessState};
+use duress_deploy_api::{Deployment, ErrorKind, ProcessId, ProcessState};
 use duress_fault::{ClockChange, ClockKind, Clocks, ResolvedFault};
 use smol_str::{SmolStr, format_smolstr};
 use tokio::time::Instant;
@@ -40,13 +40,11 @@ impl Nemesis {
             // The node's lock keeps a restart from missing this fault or applying it twice.
             let skewing = move || {
                 cluster.with_process(&host, |process| {
-                    let process = process.map(Process::id);
-                    let before = process.and_then(|process| cluster.site.clocks().ok()?.read(&host, process).ok());
-                    let mut skew = ActiveSkew { clocks, change, before, error: None, sabotaged: !real };
-                    let mut all = cluster.skews.active_on(&host);
-                    all.push(skew.clone());
-                    skew.error =
-                        process.and_then(|process| clock_skew::apply(&*cluster.site, &host, process, &all).err());
+                    let mut skew = ActiveSkew { clocks, change, problems: Vec::new(), sabotaged: !real };
+                    if let Some(process) = &process {
+                        let earlier = cluster.skews.active_on(&host);
+                        skew.problems = inject(&*cluster.site, &host, process.id(), &earlier, &skew);
+                    }
                     cluster.skews.add(&host, skew);
                     if process.is_none() {
                         cluster.skews.prepare(&*cluster.site, &host);
@@ -92,7 +90,7 @@ impl Nemesis {
     pub(super) async fn clock_problems(self: &Arc<Self>, resolved: &ResolvedFault, clocks: Clocks) -> Vec<String> {
         let mut findings = FaultFindings::default();
         for host in &resolved.hosts {
-            self.measure_clocks_of(host, clocks, None, &mut findings).await;
+            self.measure_clocks_of(host, clocks, false, &mut findings).await;
         }
         findings.problems
     }
@@ -101,35 +99,32 @@ impl Nemesis {
     pub(super) async fn measure_clocks(
         self: &Arc<Self>,
         active: &InjectedFault,
-        (clocks, change): (Clocks, ClockChange),
+        clocks: Clocks,
         stage: Stage,
     ) -> FaultFindings {
         let mut findings = FaultFindings::default();
-        let changed = (stage == Stage::Start).then_some(change);
         for host in &active.resolved.hosts {
-            self.measure_clocks_of(host, clocks, changed, &mut findings).await;
+            self.measure_clocks_of(host, clocks, stage == Stage::Start, &mut findings).await;
         }
         findings
     }
 
-    /// Measures one host's clocks, either just after the change `changed` or in a steady state.
+    /// Measures one host's clocks, either just after the injection of its newest fault or in a steady state.
     async fn measure_clocks_of(
         self: &Arc<Self>,
         host: &Host,
         clocks: Clocks,
-        changed: Option<ClockChange>,
+        is_injected: bool,
         findings: &mut FaultFindings,
     ) {
         let all = self.cluster.skews.active_on(host);
-        let failure = all.last().and_then(|skew| skew.error.clone()).filter(|_| changed.is_some());
-        let state = self.cluster.process_state(host);
-        if let Some(failure) = failure {
-            return findings.problems.push(format!("{host}: {failure}"));
+        if is_injected && let Some(skew) = all.last().filter(|skew| !skew.problems.is_empty()) {
+            return findings.problems.extend_from_slice(&skew.problems);
         }
+        let state = self.cluster.process_state(host);
         // A paused process reads no clock, and machine-wide clocks can't be bypassed.
-        let expects_reads = changed.is_some()
-            && state != ProcessState::Stopped
-            && !clock_skew::is_machine_wide(&*self.cluster.site, host);
+        let expects_reads =
+            is_injected && state != ProcessState::Stopped && !clock_skew::is_machine_wide(&*self.cluster.site, host);
         let kinds = clocks.kinds();
         let strobes: Vec<Option<i64>> = kinds.iter().map(|kind| Some(combined(&all, *kind)?.strobe?.1)).collect();
         let threshold = |(kind, strobe): (&ClockKind, &Option<i64>)| SamplingGoal {
@@ -142,7 +137,7 @@ impl Nemesis {
         let seen = match self.watch_clocks(host, &enough).await {
             Ok(Some(seen)) => seen,
             // Without a process there is nothing to heal.
-            Ok(None) if changed.is_none() => return findings.confirmed.push(format!("{host} has no process")),
+            Ok(None) if !is_injected => return findings.confirmed.push(format!("{host} has no process")),
             Ok(None) => return findings.problems.push(format!("{host} has no process")),
             Err(error) => return findings.problems.push(format!("{host}: {error}")),
         };
@@ -157,15 +152,7 @@ impl Nemesis {
             let clock = kernel_clocks(*kind)[0];
             let measurement =
                 ClockMeasurement { host, kind: *kind, clock, seen: &seen, strobe, ppm: clock_skew::ppm(&all, *kind) };
-            let before = all.last().and_then(|skew| skew.before.as_ref()).map(|state| state.reading(clock));
-            let (by, before) = match changed {
-                Some(ClockChange::Jump(by)) => (by, before),
-                Some(_) => (0, before),
-                None => (0, None),
-            };
             let mut problems = measurement.problems(combined(&all, *kind).is_some());
-            let earlier_ppm = clock_skew::ppm(&all[..all.len().saturating_sub(1)], *kind);
-            problems.extend(before.and_then(|at| measurement.jump_problem(by, at.ahead_ns, at.at_ns, earlier_ppm)));
             if expects_reads && seen.reads(clock) == 0 {
                 let clock = kind.name();
                 let timeout_ms = self.cluster.timeouts.scaled(WATCH_TIMEOUT).as_millis();
@@ -219,6 +206,48 @@ impl Nemesis {
     }
 }
 
+/// Adds `skew` to a process that has the `earlier` ones, and lists the clocks that did not step as they should.
+///
+/// The step is measured here, under the node's lock. By the time of the verification, the heal of another fault may
+/// have moved the clocks again.
+fn inject(
+    site: &dyn Deployment,
+    host: &str,
+    process: ProcessId,
+    earlier: &[ActiveSkew],
+    skew: &ActiveSkew,
+) -> Vec<String> {
+    let all = [earlier, std::slice::from_ref(skew)].concat();
+    let read = || site.clocks().ok()?.read(host, process).ok();
+    let before = read();
+    if let Err(error) = clock_skew::apply(site, host, process, &all) {
+        return vec![format!("{host}: {error}")];
+    }
+    let (Some(before), Some(after)) = (before, read()) else { return Vec::new() };
+    let expected = if let ClockChange::Jump(by) = skew.change { by } else { 0 };
+    let mut problems = Vec::new();
+    for &kind in skew.clocks.kinds() {
+        let clock = kernel_clocks(kind)[0];
+        let moved = after.reading(clock).ahead_ns - before.reading(clock).ahead_ns;
+        let elapsed = after.reading(clock).at_ns - before.reading(clock).at_ns;
+        // Between the two readings, the clock drifts and strobes under the earlier faults, and then under all.
+        let wander = |skews: &[ActiveSkew]| {
+            let strobe = combined(skews, kind).and_then(|skew| skew.strobe).map_or(0, |(_, by, _)| by.abs());
+            (clock_skew::ppm(skews, kind) / 1e6 * elapsed as f64).abs() + strobe as f64
+        };
+        if (moved - expected).abs() as f64 > OFFSET_TOLERANCE_NS + wander(earlier) + wander(&all) {
+            let name = clock_name(kind, host);
+            problems.push(format!("{name} jumped by {}, expected {}", milliseconds(moved), milliseconds(expected)));
+        }
+    }
+    problems
+}
+
+/// A clock's name: "the wall clock of n1".
+fn clock_name(kind: ClockKind, host: &str) -> String {
+    format!("the {} clock of {host}", kind.name())
+}
+
 /// The measurement of one clock.
 struct ClockMeasurement<'a> {
     host: &'a Host,
@@ -232,9 +261,8 @@ struct ClockMeasurement<'a> {
 }
 
 impl ClockMeasurement<'_> {
-    /// The clock's name: "the wall clock of n1".
     fn name(&self) -> String {
-        format!("the {} clock of {}", self.kind.name(), self.host)
+        clock_name(self.kind, self.host)
     }
 
     /// Lists deviations in rate and strobe amplitude, and any offset of a clock that is not `skewed`.
@@ -268,18 +296,6 @@ impl ClockMeasurement<'_> {
             None => {}
         }
         problems
-    }
-
-    /// Checks that the clock jumped by `by`, given its offset `ahead` and its drift `earlier_ppm` at time `at`.
-    fn jump_problem(&self, by: i64, ahead: i64, at: i64, earlier_ppm: f64) -> Option<String> {
-        let first = self.seen.first.reading(self.clock);
-        let gained = self.ppm.abs().max(earlier_ppm.abs()) / 1e6 * (first.at_ns - at) as f64;
-        let moved = (first.ahead_ns - ahead) as f64;
-        // Between `at` and the change, the clock drifted at a different rate.
-        let slack = self.tolerance() + gained.abs() + self.strobe.map_or(0.0, |by| by.abs() as f64);
-        let deviation = moved - by as f64;
-        (deviation.abs() > slack)
-            .then(|| format!("{} jumped by {}, expected {}", self.name(), milliseconds(moved as i64), milliseconds(by)))
     }
 
     fn tolerance(&self) -> f64 {

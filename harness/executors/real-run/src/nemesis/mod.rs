@@ -493,9 +493,7 @@ impl Nemesis {
     ) -> BoxFuture<'a, Result<FaultFindings, RunError>> {
         match active.resolved.effect {
             Effect::Links(fault) => boxed(self.measure_links(active, fault, state, stage)),
-            Effect::Hosts(HostFault::Clock { clocks, change }) => {
-                infallible(self.measure_clocks(active, (clocks, change), stage))
-            }
+            Effect::Hosts(HostFault::Clock { clocks, .. }) => infallible(self.measure_clocks(active, clocks, stage)),
             Effect::Hosts(HostFault::Suspend) => infallible(self.measure_suspended(active, state, stage)),
             Effect::Hosts(HostFault::StallThread) => infallible(ready(self.measure_stalls(active, state, stage))),
             Effect::Hosts(HostFault::Preempt(fault)) => {

@@ -82,7 +82,7 @@ impl Nemesis {
         for host in &skewed.hosts {
             let (clocks, change) = RESUMED;
             // An active skew prevents the clocks from being reset to true time.
-            self.cluster.skews.add(host, ActiveSkew { clocks, change, before: None, error: None, sabotaged: false });
+            self.cluster.skews.add(host, ActiveSkew { clocks, change, problems: Vec::new(), sabotaged: false });
         }
         self.heal_clocks(&skewed, FROZEN).await?;
         self.heal_process_fault(resolved, HostFault::Stop, faults).await
