@@ -83,7 +83,7 @@ impl fmt::Display for ProcessIdentity {
 }
 
 /// A text that is not a [`ProcessIdentity`].
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a process identity of the form pid.start.namespace.boot")]
 pub struct InvalidIdentity;
 

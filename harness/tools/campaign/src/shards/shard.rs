@@ -67,7 +67,7 @@ impl Shard {
 }
 
 /// A text that names no [`Shard`].
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected INDEX/COUNT with 1 <= INDEX <= COUNT <= {}, such as 2/5", Shard::MAX_COUNT)]
 pub struct InvalidShard;
 
