@@ -12,8 +12,8 @@ const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Start-up lasts this long after readiness: a program may open its port first, and a remote log arrives late.
 const STARTUP_GRACE: Duration = Duration::from_millis(200);
 
-/// Faults that replace a node's data.
-const DATA_LOSS: [&str; 4] = ["wipe", "restore", "replace-node", "add-node"];
+/// Faults that replace a node's data. A node always joins with an empty disk, also at the end of its removal.
+const DATA_LOSS: [&str; 5] = ["wipe", "restore", "add-node", "remove-node", "replace-node"];
 /// Faults that damage stored data, which any later start may read.
 const DISK_DAMAGE: [&str; 2] = ["bit-flip", "damage"];
 /// Faults that make a write or a sync fail.

@@ -116,6 +116,8 @@ fn terms_go_back_only_with_an_excuse() {
         (restart("50 n1 full-disk for 900; 100 n1 follower 7", "kill", "5410 n1 follower 3"), Valid),
         (restart(held, "wipe", "5410 n1 follower 3"), Valid),
         (restart(held, "restore", "5410 n1 follower 3"), Valid),
+        (restart(held, "add-node", "5410 n1 follower 3"), Valid),
+        (restart(held, "remove-node", "5410 n1 follower 3"), Valid),
         (restart(held, "replace-node", "5410 n1 follower 3"), Valid),
         (restart(held, "power-loss", "5410 n1 follower 3"), Invalid),
         (restart("3000 n1 sync-lies for 9; 100 n1 follower 7", "power-loss", "5410 n1 follower 3"), Valid),
@@ -187,6 +189,7 @@ fn nodes_are_compared_within_their_shard() {
         ("1 n1 i=1 d=a; 2 n1 i=1 d=a; 3 n2 i=2 d=b", Unknown),
         ("0 n1 shard a; 0 n2 shard b; 1 n1 i=1 d=a; 2 n2 i=1 d=b", Unknown),
         (rewritten, Valid),
+        (&rewritten.replace("wipe", "remove-node"), Valid),
         (&rewritten.replace("wipe", "kill"), Invalid),
         (&format!("2 n2 i=1 d=a; {rewritten}"), Invalid),
     ];

@@ -78,6 +78,25 @@ fn an_invariant_needs_input_in_each_run_but_only_once_in_a_hunt() {
     assert_verdict(&stored_results(&workspace.latest("shell")), "invariant", "valid");
 }
 
+#[requires("userns")]
+#[test]
+fn a_node_that_returns_from_its_removal_has_forgotten_its_term() {
+    let workspace = cluster(
+        r"
+        [ $1 = n1 ] && echo became leader in term 7 || echo became follower in term ${FIRST_TERM:-7}
+        echo applied 1 digest a",
+    );
+    let membership = "nodes: 2\n  membership: {remove: ['true'], environment: {FIRST_TERM: '1'}}";
+    let scenario = SCENARIO
+        .replace("nodes: 2", membership)
+        .replace("duration: 1s", "duration: 4s")
+        .replace("none", "[{at: 1500ms, duration: 500ms, remove-node: n2}]");
+    workspace.write("shell.yaml", &scenario);
+    workspace.json("run shell.yaml --backend sim", 0);
+    let history = std::fs::read_to_string(workspace.latest("shell").join("history.jsonl")).unwrap();
+    assert!(history.contains("became follower in term 1"), "{history}");
+}
+
 #[test]
 fn mistakes_are_located() {
     let workspace = cluster("");
