@@ -1,6 +1,6 @@
 //! The events of a run of processes, in one clock. Explanations, traces, diagrams and pages are all rendered from them.
 //!
-//! The program simulator stores its part in a [`file`]. The engine adds the history, the output of tests, and the logs of
+//! The program simulator stores its part in a [`mod@file`]. The engine adds the history, the output of tests, and the logs of
 //! real processes. The text of programs is masked and escaped before it enters an event.
 
 mod disk;

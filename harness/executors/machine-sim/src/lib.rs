@@ -13,7 +13,7 @@
 //! - [`ErasedNodes`] hides the machines behind a trait, so that the simulator is compiled only once. [`TypedNodes`]
 //!   implements it for any machine and a [`Service`], which translates between history operations and the machine's
 //!   requests.
-//! - [`SimRun`] is the result: the history, a trace hash, statistics and fault [`Coverage`].
+//! - [`SimRun`] is the result: the history, a trace hash, statistics and fault [coverage](SimRun::coverage).
 //! - [`SimObserver`] observes every event, for readable traces.
 //! - [`Execution`] is a run that a guided search steers and rewinds, based on summaries of each [`NodeStep`].
 //!
